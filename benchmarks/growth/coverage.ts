@@ -23,7 +23,7 @@ const reasons: Readonly<Record<string, Readonly<Record<string, string>>>> = {
       getDeadLetterCauses giveUp tryNow tryAllNow countSeek countQueueDeletion countGroupDeletion listLocks listStreams deleteStream
       getGroupProgress listDatabasesV1 listQueuesV1 peekV1 whoAmI getOverview getNamespaces getTasks listQueues getQueue getPartitions
       getQueueDepth listMessages getMessage deleteMessage deleteDeadLetter retryMessage peek getTenant listTenants setQuota deleteTenant getClusterMembers
-      handOver removeClusterMember getAuditLog getTracesByName getTraceNames getTracesForMessage getStatus getQueueStats getQueueDetail
+      handOver rebalanceCluster removeClusterMember getAuditLog getTracesByName getTraceNames getTracesForMessage getStatus getQueueStats getQueueDetail
       getAnalytics getSystemMetrics getWorkerMetrics getQueueOperations getQueueLag getWorkload getParkedPops getRetention
       getPartitionLiveness listConsumerGroups getConsumerGroup getLaggingConsumers refreshConsumerStats deleteConsumerGroup
       deleteConsumerGroupForQueue updateConsumerGroupTimestamp seekConsumerGroup getRedrive cancelRedrive health metrics

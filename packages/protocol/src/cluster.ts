@@ -83,13 +83,32 @@ export interface TierStatus {
   readonly alerts: readonly string[];
 }
 
+/** A shard whose replicas are not yet on the three members that should hold them. */
+export interface ReplicaMove {
+  readonly shard: number;
+  /** Members that should hold the shard, but are down or have no complete copy yet. */
+  readonly to: readonly string[];
+  /** Members that delete their copies once those of `to` are complete. */
+  readonly from: readonly string[];
+}
+
+/** Where the replicas of the shards should be, compared with where they are. Also the response to `POST /api/v1/raft/rebalance`. */
+export interface Placement {
+  /** Rises whenever replicas are placed anew. A member may report an older one for a moment. */
+  readonly version: number;
+  /** Those that have not finished. They go on in the background. */
+  readonly moves: readonly ReplicaMove[];
+}
+
 /** Response to `GET /api/v1/raft/members`. */
 export interface ClusterMembers extends Pick<ClusterStatus, 'engine' | 'clusterId' | 'self' | 'voters'> {
   readonly leaderId: string | null;
   readonly term: number;
   readonly members: readonly ClusterMemberRow[];
-  /** All shards, if there are several. Everything else is about the first one. */
+  /** All shards, if there are several, each with the members that hold it. Everything else is about the first one. */
   readonly shards?: readonly (ClusterShardRow & { readonly members: readonly ClusterMemberRow[] })[];
+  /** Only with several shards. */
+  readonly placement?: Placement;
   /** Only with `--tier-url`, and only for the default tenant. */
   readonly tier?: TierStatus;
 }
@@ -111,8 +130,18 @@ export interface HandOverResult {
   readonly tookMs: number;
 }
 
+/** Body of `POST /api/v1/raft/rebalance`. */
+export interface RebalanceBody {
+  /** Returns the moves without starting them. */
+  readonly dryRun?: boolean;
+  /** Name of a member that gets no replica. */
+  readonly without?: string;
+}
+
 /** Response to `DELETE /api/v1/raft/members/{node}`. */
 export interface RemovedNode {
+  /** Only with several shards. The broker may be stopped once these moves have finished. */
+  readonly placement?: Placement;
   readonly removed: string;
   /** Name of the current leader of the first shard. */
   readonly leaderId: string | null;

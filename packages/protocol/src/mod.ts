@@ -50,7 +50,10 @@ export type {
   ClusterStatus,
   HandOverBody,
   HandOverResult,
+  Placement,
+  RebalanceBody,
   RemovedNode,
+  ReplicaMove,
   TierStatus,
 } from './cluster.ts';
 export type { ConsumerList, ConsumerRow } from './consumers.ts';

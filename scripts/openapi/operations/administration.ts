@@ -88,6 +88,8 @@ export interface Cluster {
   listMembers: { route: 'GET raft/members'; 200: P.ClusterMembers };
   /** Transfers leadership of `shard` (default 0) to the node `to`, or to any. */
   handOver: { route: 'POST raft/hand-over'; body?: P.HandOverBody; 200: P.HandOverResult };
-  /** Stops a broker from leading until it restarts. */
+  /** Starts to spread the replicas of the shards evenly over the members that are up. */
+  rebalance: { route: 'POST raft/rebalance'; body?: P.RebalanceBody; 200: P.Placement };
+  /** Stops a broker from leading until it restarts, and starts to move its replicas. */
   removeMember: { route: 'DELETE raft/members/{node}'; 200: P.RemovedNode };
 }

@@ -554,6 +554,7 @@ const administration = [
   ),
   step('DELETE resources/tenant', { tenant: '$uuid' }),
   step('POST raft/hand-over', { to: 'b', shard: 0 }, { status: 409 }),
+  step('POST raft/rebalance', { dryRun: true, without: 'b' }, { status: 409 }),
   step('DELETE raft/members/b', undefined, { status: 409 }),
   step(`DELETE ${group}?deleteMetadata=false`),
   step('DELETE consumer-groups/$group?dryRun=false'),

@@ -35,7 +35,7 @@ function nodeJson(node: KnownNode, leader: string | null, isLocal: boolean): Jso
   };
 }
 
-/** A shard, and the brokers as one of them knows them: itself first. */
+/** A shard, and the brokers that hold it as one broker knows them. The first shard lists that broker first. */
 export interface ShownShard {
   /** Name of the broker that decides; null = none does. */
   readonly leader: string | null;
@@ -47,10 +47,11 @@ export interface ShownCluster {
   readonly name: string | null;
   /** In the order of their numbers. */
   readonly shards: readonly ShownShard[];
+  readonly placement?: Json.Placement | undefined;
 }
 
 function shardRow({ leader, nodes }: ShownShard, shard: number): Json.ClusterShardRow {
-  return { shard, leaderId: leader, term: nodes[0].epoch };
+  return { shard, leaderId: leader, term: Math.max(0, ...nodes.map(({ epoch }) => epoch)) };
 }
 
 export function clusterStatusJson({ name, shards }: ShownCluster): Json.ClusterStatus {
@@ -67,17 +68,17 @@ export function clusterStatusJson({ name, shards }: ShownCluster): Json.ClusterS
   };
 }
 
-function memberRows({ leader, nodes }: ShownShard): Json.ClusterMemberRow[] {
+function memberRows({ leader, nodes }: ShownShard, self: KnownNode): Json.ClusterMemberRow[] {
   const newest = Math.max(...nodes.map(({ applied }) => applied));
-  return nodes.map((node, i) => ({
-    ...nodeJson(node, leader, i === 0),
+  return nodes.map((node) => ({
+    ...nodeJson(node, leader, node.url === self.url),
     matchIndex: node.applied,
     heartbeatAgeMs: node.heardMs,
     lagEntries: newest - node.applied,
   }));
 }
 
-export function clusterMembersJson({ name, shards }: ShownCluster): Json.ClusterMembers {
+export function clusterMembersJson({ name, shards, placement }: ShownCluster): Json.ClusterMembers {
   const [first] = shards;
   const { leader, nodes } = first;
   const [self] = nodes;
@@ -88,9 +89,10 @@ export function clusterMembersJson({ name, shards }: ShownCluster): Json.Cluster
     term: self.epoch,
     self: self.node,
     voters: nodes.map(({ node }) => node),
-    members: memberRows(first),
+    members: memberRows(first, self),
     ...(shards.length > 1
-      ? { shards: shards.map((each, i) => ({ ...shardRow(each, i), members: memberRows(each) })) }
+      ? { shards: shards.map((each, i) => ({ ...shardRow(each, i), members: memberRows(each, self) })) }
       : {}),
+    ...(placement && { placement }),
   };
 }

@@ -40,6 +40,7 @@ export const ungatedRoutes: Readonly<Record<string, readonly string[]>> = {
       'system/kv-timers',
       'system/ephemeral',
       'raft/hand-over',
+      'raft/rebalance',
     ),
     ...under('PUT /queue/v1/namespaces/*/queues/*', 'enable', 'disable'),
     ...under('PUT /graph/v3/databases', '*', '*/tables/*'),

@@ -158,7 +158,14 @@ import { push } from '../http/messages/push-route.ts';
 import { transactBatch } from '../http/messages/transaction-batch-route.ts';
 import { transact } from '../http/messages/transaction-route.ts';
 import { showAudit } from '../http/operators/audit-route.ts';
-import { handOver, listMembers, removeMember, showCluster, showLiveness } from '../http/operators/cluster-routes.ts';
+import {
+  handOver,
+  listMembers,
+  rebalance,
+  removeMember,
+  showCluster,
+  showLiveness,
+} from '../http/operators/cluster-routes.ts';
 import { answerHealth } from '../http/operators/health-route.ts';
 import { setMaintenance, showMaintenance } from '../http/operators/maintenance-route.ts';
 import { answerMetrics, answerPrometheus } from '../http/operators/metrics-route.ts';
@@ -499,6 +506,7 @@ const rows: readonly Route[] = [
   route('GET', '/api/v1/raft/members', 'read-only', 'node', listMembers),
   route('GET', '/api/v1/raft/liveness', 'public', 'node', showLiveness),
   noted('cluster.handOver', bodyRoute('POST', '/api/v1/raft/hand-over', 'admin', 'tenant', forOperators(handOver))),
+  noted('cluster.rebalance', bodyRoute('POST', '/api/v1/raft/rebalance', 'admin', 'tenant', forOperators(rebalance))),
   noted('cluster.remove', route('DELETE', '/api/v1/raft/members/*', 'admin', 'tenant', forOperators(removeMember))),
   route('GET', '/openapi.json', 'public', 'node', answerOpenApi),
   route('GET', '/health', 'public', 'node', answerHealth),

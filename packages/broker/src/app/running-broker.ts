@@ -78,6 +78,7 @@ export class RunningBroker {
       host,
       shardOptions(
         config,
+        parts.heldMax,
         () => further?.forTenants() ?? config.shards,
         () => further?.firstShardForData() ?? 0,
       ),

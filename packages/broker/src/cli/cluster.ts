@@ -13,6 +13,7 @@ import {
 import { type FlagFacts, flagsHelp, type OperandFacts, operandsText, readFlags, usage } from './arguments.ts';
 import { callCommand } from './call.ts';
 import type { Command, Invocation } from './command.ts';
+import { placementLines, rebalance, remove } from './commands/replicas.ts';
 import { memberConcerns } from './commands/status.ts';
 import { type ExitCode, exitCode, failureText } from './terminal.ts';
 import { Given, UsageError } from './values.ts';
@@ -123,8 +124,8 @@ const showMembers = callCommand({
   topic: 'broker',
   summary: 'Show the cluster members and the leader.',
   details:
-    'Works against any member. Exits with 1 if there is no leader, a NATS server is cut off, or a member is unreachable ' +
-    'and was not removed.',
+    'Works against any member. Exits with 1 if there is no leader, a NATS server is cut off, a shard lacks a copy, or a member is ' +
+    'unreachable and was not removed.',
   run: async ({ client, printer }) => {
     const cluster = await client.admin.getClusterMembers();
     const { clusterId, leaderId, members, shards, term } = cluster;
@@ -155,6 +156,7 @@ const showMembers = callCommand({
       URL: (row) => row.httpAddr,
       PROBLEM: (row) => row.error ?? '',
     });
+    if (printer.isForPeople) for (const line of placementLines(cluster)) printer.say(line);
     const isHealthy = all.every((each) => each.leaderId !== null) && memberConcerns(cluster).length === 0;
     return isHealthy ? exitCode.done : exitCode.failed;
   },
@@ -185,17 +187,6 @@ const handOver = callCommand({
   },
 });
 
-const remove = callCommand({
-  name: 'cluster remove',
-  topic: 'broker',
-  summary: 'Drain a broker before stopping it: it cannot lead until it restarts.',
-  operands: [{ name: 'node', required: true, meaning: 'Name of the broker, as `lanemq cluster status` shows it.' }],
-  run: async ({ client, given, printer }) => {
-    const result = await client.admin.removeClusterMember(given.required('node'));
-    printer.result(result, `${result.removed} may be stopped; ${result.leaderId ?? 'no broker'} is the leader`);
-  },
-});
-
 const subcommands: readonly Subcommand[] = [
   {
     name: 'create',
@@ -207,6 +198,7 @@ const subcommands: readonly Subcommand[] = [
   },
   { ...showMembers, name: 'status' },
   { ...handOver, name: 'hand-over' },
+  { ...rebalance, name: 'rebalance' },
   { ...remove, name: 'remove' },
 ];
 

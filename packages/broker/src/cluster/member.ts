@@ -25,6 +25,7 @@ import { MemberCounts } from './member-counts.ts';
 import { OwnerLog, ownerLimits } from './owner-log.ts';
 import { divergedText, HistoryDiverged } from './prefix-check.ts';
 import { readThrough } from './read-through.ts';
+import type { Replica } from './replica.ts';
 
 /** Interval at which the folder notes how far the shared log was read. */
 const noteMs = 5000;
@@ -60,6 +61,8 @@ export interface MemberParts extends ClusterHost {
    * @param member identifies the folder from then on
    */
   copyFolder(url: string, member: string): Promise<Membership>;
+  /** Missing for the first shard, of which every member has a replica. */
+  readonly replica?: Pick<Replica, 'whenHeld' | 'isDropping' | 'keep'> | undefined;
   /** False while this broker must not become the owner. */
   mayClaim(): boolean;
   /** True while this broker hears fewer than half of the members. */
@@ -85,6 +88,8 @@ export interface Ownership {
 type ReadNote = Required<Pick<Membership, 'mark' | 'sequence' | 'key'>>;
 
 const nobody: Ownership = { owner: null, isSelf: false };
+
+export const leaves = (): OwnerMoved => new OwnerMoved('this broker leaves the cluster');
 
 /** The folder or the log does not fit into this cluster; an operator must look. */
 export class NoMember extends Error {
@@ -125,6 +130,8 @@ export class ClusterMember {
   /** A mark that the folder's entries do not reach yet. */
   #unwritten: ReadNote | null = null;
   #diverged: HistoryDiverged | null = null;
+  /** See `isComplete`. */
+  #caughtUpAt: number | null = null;
   #stopJoining: () => void = () => undefined;
   #stopLooking: () => void = () => undefined;
   #cancelNote: () => void = () => undefined;
@@ -137,6 +144,7 @@ export class ClusterMember {
   /** Opens the folder and follows; resolves when this broker decides. Rejects when it cannot follow, or leaves. */
   async open(): Promise<Store> {
     const { folder, options, random, fatal } = this.#parts;
+    await this.#parts.replica?.whenHeld();
     if (this.#diverged !== null) throw this.#diverged;
     const store = await folder.open(async () => {
       this.onLocked();
@@ -145,7 +153,7 @@ export class ClusterMember {
     });
     try {
       const membership = this.#membership;
-      if (this.#isLeaving || membership === null) throw new OwnerMoved('this broker leaves the cluster');
+      if (this.#isGoing || membership === null) throw leaves();
       const self = {
         node: options.node,
         url: options.url,
@@ -167,7 +175,7 @@ export class ClusterMember {
         counts: this.counts,
         isDiskFull: () => folder.isDiskFull(),
         roomToCopy: () => folder.roomToCopy(),
-        mayClaim: () => !this.#isLeaving && this.#parts.mayClaim(),
+        mayClaim: () => !this.#isGoing && this.#parts.mayClaim(),
         isInMinority: () => this.#parts.isInMinority?.() === true,
         ownerChanged: (owner) => this.#setOwner({ owner, isSelf: false }),
         read: (mark, sequence, key) => this.#noteRead({ mark, sequence, key }),
@@ -179,6 +187,7 @@ export class ClusterMember {
       this.#keepNotes(store);
       this.onOpened(store);
       const claimed = await follower.run();
+      this.#parts.replica?.keep();
       const log = new OwnerLog(store.log, this.#parts, codec, this.counts, claimed);
       log.onConfirmed = (mark, sequence) => this.#noteRead({ mark, sequence, key: options.key });
       log.onAway = () => this.onOwnership();
@@ -206,6 +215,7 @@ export class ClusterMember {
     this.#cancelNote();
     this.#cancelNote = () => undefined;
     this.store = null;
+    this.#caughtUpAt = null;
   }
 
   /** A state that went wrong once may be a bit that flipped in memory. The second time it is a fault that a copy would only hide. */
@@ -304,6 +314,18 @@ export class ClusterMember {
     return this.#follower?.isCutOff === true;
   }
 
+  /** True once it has applied all that the shared log held when the folder was opened. */
+  get hasCaughtUp(): boolean {
+    return this.#log !== null || (this.#follower?.place ?? -1) >= this.#opened.place;
+  }
+
+  /** True while it replicates, and its disk has all that it had applied when it was first seen to have caught up. */
+  get isComplete(): boolean {
+    if (this.store === null || !this.hasCaughtUp || this.isCutOff || this.refusal !== '') return false;
+    this.#caughtUpAt ??= this.store.log.nextSequence - 1;
+    return this.store.log.storedSequence >= this.#caughtUpAt;
+  }
+
   /** Why this broker cannot lead until an operator steps in; '' = it can. */
   get refusal(): string {
     return this.#diverged?.message ?? this.#follower?.refusal ?? '';
@@ -339,10 +361,29 @@ export class ClusterMember {
   /** Lets this broker go: it follows no more, claims no more, and waits a few seconds at most for a log that does not answer. */
   leave(): void {
     this.#isLeaving = true;
-    this.#stopJoining();
-    this.#follower?.stop(new OwnerMoved('this broker leaves the cluster'));
+    this.stopFollowing();
     const log = this.#log;
     if (log !== null) this.#parts.scheduler.after(stopWaitMs, () => log.giveUp());
+  }
+
+  get #isGoing(): boolean {
+    return this.#isLeaving || this.#parts.replica?.isDropping === true;
+  }
+
+  /** Makes `open` reject. */
+  stopFollowing(): void {
+    this.#stopJoining();
+    this.#follower?.stop(leaves());
+  }
+
+  /** The folder is about to be emptied. */
+  forgetFolder(): void {
+    this.#stopLooking();
+    this.#membership = null;
+    this.#diverged = null;
+    this.#hasDiverged = false;
+    this.#lacksLog = false;
+    this.#setOwner(nobody);
   }
 
   // The folder's place in the cluster
@@ -418,8 +459,8 @@ export class ClusterMember {
   /** Rejects when this broker leaves: a log that cannot be read must not block its shutdown. */
   #readThrough(after: number, last: number, take: (place: number, frame: Uint8Array) => void): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#stopJoining = () => reject(new OwnerMoved('this broker leaves the cluster'));
-      if (this.#isLeaving) this.#stopJoining();
+      this.#stopJoining = () => reject(leaves());
+      if (this.#isGoing) this.#stopJoining();
       else readThrough(this.#parts.shared, after, last, take).then(resolve, reject);
     });
   }

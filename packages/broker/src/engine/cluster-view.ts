@@ -14,6 +14,16 @@ export interface ClusterNode {
 /** Tiered storage of one shard. `problem` may name the bucket, so it is for operators only; '' = there is none. */
 export type TierReport = Omit<TierStatus, 'alerts'> & { readonly problem: string };
 
+/** The further shards of which a member has a replica. */
+export interface HeldShards {
+  /** Of the `ReplicasRecord` by which the member acts. */
+  readonly version: number;
+  /** Including those that it is still copying. */
+  readonly held: readonly number[];
+  /** Those that are on its disk and up to date, and that it has not decided to delete. */
+  readonly complete: readonly number[];
+}
+
 /** What a broker tells the others about itself. */
 export interface NodeFacts extends ClusterNode {
   readonly version: string;
@@ -55,6 +65,8 @@ export interface NodeFacts extends ClusterNode {
   readonly knowsMembers?: boolean;
   /** Number of its shards. */
   readonly shards?: number;
+  /** Only in the first of several shards, once it has read the replicas' record. */
+  readonly replicas?: HeldShards | undefined;
   /** Of a follower's data directory. */
   readonly erasureAgeSeconds?: number;
   /** Only of a leader: the `detail` of its health, if there is any. */
@@ -125,6 +137,8 @@ export interface ClusterView {
   readonly self: ClusterNode;
   /** Name of the cluster. */
   readonly name: string;
+  /** False: this broker has no replica, and knows the shard only from the heartbeats of those that have. */
+  readonly isHeld: boolean;
   /** The broker that decides; null = none does, as far as this one knows. */
   readonly owner: ClusterNode | null;
   /** True while requests are decided here, and the shared log takes the outcome. Shortly before and after that, `owner` may name this broker all the same. */
@@ -135,11 +149,13 @@ export interface ClusterView {
   forgetfulQueues(): Promise<ReadonlySet<string> | null>;
   /** What this broker tells the others about itself. */
   facts(): NodeFacts;
-  /** All brokers that are known, this one first. */
+  /** The brokers that are known to hold the shard. If this one does, it comes first. */
   nodes(): readonly KnownNode[];
   figures(): ClusterFigures;
-  /** Notes what another broker has told about itself. The result counts only at the leader. */
-  hear(facts: NodeFacts): ClusterReport;
+  /** Notes what another broker has told about itself. */
+  hear(facts: NodeFacts): void;
+  /** Counts only at the leader. */
+  report(): ClusterReport;
   /** Takes the answer of the broker that decides. */
   learn(report: ClusterReport): void;
   /**

@@ -6,6 +6,7 @@ export type {
   ClusterReport,
   ClusterView,
   HandedOver,
+  HeldShards,
   KnownNode,
   LentFile,
   LentFolder,

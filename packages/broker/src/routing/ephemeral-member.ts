@@ -39,6 +39,8 @@ const leaveMs = { queues: 10_000, announcement: 1000, retry: 20 } as const;
 
 export interface EphemeralHost extends Pick<PlacementHost, 'local' | 'definition'> {
   isHealthy(): boolean;
+  /** See `Heartbeat.shards`. */
+  shards?(): readonly number[] | undefined;
   log(level: 'info' | 'warn', text: string): void;
   warnSeldom(topic: string, text: string): void;
 }
@@ -185,6 +187,7 @@ export class EphemeralMember implements HeartbeatListener {
 
   #updateState(): void {
     const { members } = this;
+    members.shards = this.#host.shards?.();
     if (!this.#isHashing || !this.#mustBeExcluded) {
       if (this.isExcluded) members.state = 'standby';
       members.state = this.#isHashing && this.#isFit() ? 'ready' : 'standby';
@@ -254,7 +257,9 @@ export class EphemeralMember implements HeartbeatListener {
 
   #isFit(): boolean {
     if (this.#ticksToWake > 0) return false;
-    const shards = this.#parts.owners.map(({ view }) => view.facts());
+    const shards = this.#parts.owners.flatMap(({ shard, view }) =>
+      this.members.shards?.includes(shard) === false ? [] : view.facts(),
+    );
     // A closed data directory serves no queue, and opens only once the shared log responds.
     if (shards.some(({ applied, sharedLog }) => applied === 0 && sharedLog === 'unreachable'))
       this.#stalledTicks = stalledTicksMax;
@@ -266,7 +271,7 @@ export class EphemeralMember implements HeartbeatListener {
 
   #share(others: Use): Promise<Use> {
     const share = async (shard: number) => (await this.#local(shard, 'share', others[shard] ?? [])) ?? [];
-    return Promise.all(this.#parts.owners.map(({ shard }) => share(shard)));
+    return Promise.all(this.#parts.owners.map(({ shard, view }) => (view.isHeld ? share(shard) : [])));
   }
 
   membersChanged(failed?: ClusterNode): void {
@@ -317,6 +322,12 @@ export class EphemeralMember implements HeartbeatListener {
       refused: () => this.members.refused(url),
     });
     return end;
+  }
+
+  /** See `ReplicaKeeper.holdsQueues`. */
+  async holdsQueues(shard: number): Promise<boolean> {
+    if (!this.#isLeaving) this.#refresh();
+    return this.members.shards?.includes(shard) !== false || this.placement.holdsAny(shard);
   }
 
   /** Hands all queues over. This member still forwards requests afterwards. */

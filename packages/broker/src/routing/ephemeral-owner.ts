@@ -40,7 +40,7 @@ export class QueueOwner implements Owner {
   }
 
   get node(): ClusterNode | null {
-    return this.#member.isExcluded ? null : this.#member.members.ownerOf(keyOf(this.#place()));
+    return this.#member.isExcluded ? null : this.#member.members.ownerOf(keyOf(this.#place()), this.shard);
   }
 
   get isSelf(): boolean {

@@ -72,7 +72,7 @@ export class EphemeralPlacement {
   readonly #host: PlacementHost;
   /** For each claimed queue, the number of its tenant in its shard. */
   readonly #claims = new Map<string, number>();
-  readonly #claiming = new Map<string, Promise<number | null>>();
+  readonly #claiming = new Map<string, { readonly shard: number; readonly running: Promise<number | null> }>();
   /** For each queue that this member gave away, those that have claimed it since. */
   readonly #given = new Map<string, Set<string>>();
   /** Rises whenever all claims end. */
@@ -94,14 +94,14 @@ export class EphemeralPlacement {
     this.#round++;
   }
 
-  #isOwner(key: string, url = this.#members.self.url): boolean {
-    return this.#members.ownerOf(key)?.url === url;
+  #isOwner(place: QueuePlace, url = this.#members.self.url): boolean {
+    return this.#members.ownerOf(keyOf(place), place.shard)?.url === url;
   }
 
   /** Resolves with the number of the tenant in its shard once this member may serve the queue; null = not now. */
   async claim(place: QueuePlace): Promise<number | null> {
     const key = keyOf(place);
-    return this.#claims.get(key) ?? this.#exclusively(key, () => this.#claim(key, place));
+    return this.#claims.get(key) ?? this.#exclusively(place, () => this.#claim(key, place));
   }
 
   async #claim(key: string, place: QueuePlace): Promise<number | null> {
@@ -110,7 +110,7 @@ export class EphemeralPlacement {
     // The replica lags.
     if (current === null || own?.number !== current.number || own.declaration !== current.declaration) return null;
     const round = this.#round;
-    const isAgreed = await this.#gather(key, { ...place, number: own.number });
+    const isAgreed = await this.#gather({ ...place, number: own.number });
     if (!isAgreed || round !== this.#round) return null;
     if (this.#claims.size >= claimsMax) this.#claims.clear();
     this.#claims.set(key, own.number);
@@ -118,19 +118,20 @@ export class EphemeralPlacement {
   }
 
   /** Joins the claim that is under way, if there is one. */
-  #exclusively(key: string, work: () => Promise<number | null>): Promise<number | null> {
-    let running = this.#claiming.get(key);
+  #exclusively(place: QueuePlace, work: () => Promise<number | null>): Promise<number | null> {
+    const key = keyOf(place);
+    let running = this.#claiming.get(key)?.running;
     if (running === undefined) {
-      if (!this.#isOwner(key)) return Promise.resolve(null);
+      if (!this.#isOwner(place)) return Promise.resolve(null);
       running = work().finally(() => this.#claiming.delete(key));
-      this.#claiming.set(key, running);
+      this.#claiming.set(key, { shard: place.shard, running });
     }
     return running;
   }
 
   /** Takes the queue from all other members. Resolves with whether they all agreed. */
-  async #gather(key: string, place: Numbered): Promise<boolean> {
-    if (!this.#isOwner(key)) return false;
+  async #gather(place: Numbered): Promise<boolean> {
+    if (!this.#isOwner(place)) return false;
     const asked: Claim = { ...place, to: this.#members.self.url };
     const answers = await Promise.all(this.#members.live.map((url) => this.#host.take(url, asked)));
     const given = answers.filter((answer) => answer !== null && answer !== 'refused');
@@ -178,7 +179,7 @@ export class EphemeralPlacement {
   async take(place: Claim): Promise<Taken> {
     const key = keyOf(place);
     // The queue may be on its way here.
-    if (!this.#isOwner(key, place.to) || this.#claiming.has(key)) return 'refused';
+    if (!this.#isOwner(place, place.to) || this.#claiming.has(key)) return 'refused';
     // The claimant may have asked the receiver before that had the queue, so it must ask everybody again.
     const informed = this.#given.get(key);
     if (informed?.has(place.to) === false) {
@@ -197,14 +198,20 @@ export class EphemeralPlacement {
 
   /** Another member holds a queue of this one. The leader is not asked, so that a hand-over works without one. */
   async offer(place: Numbered): Promise<boolean> {
-    const key = keyOf(place);
-    this.#claims.delete(key);
+    this.#claims.delete(keyOf(place));
     let isAgreed = false;
-    await this.#exclusively(key, async () => {
-      isAgreed = await this.#gather(key, place);
+    await this.#exclusively(place, async () => {
+      isAgreed = await this.#gather(place);
       return null;
     });
     return isAgreed;
+  }
+
+  /** True while this member has a queue of the shard's tenants, or may be about to get one. */
+  async holdsAny(shard: number): Promise<boolean> {
+    const isClaiming = this.#claiming.values().some((claim) => claim.shard === shard);
+    const held = await this.#host.local(shard, 'held', null);
+    return isClaiming || held === false || (held ?? []).length > 0;
   }
 
   /** Offers each queue that belongs elsewhere to its owner. Resolves with true if there was none, and none is on its way here. */
@@ -220,7 +227,7 @@ export class EphemeralPlacement {
     const places = all.sort((a, b) => Number(a.isTombstone) - Number(b.isTombstone)).values();
     const offerAll = async (): Promise<void> => {
       for (const place of places) {
-        const owner = this.#members.ownerOf(keyOf(place));
+        const owner = this.#members.ownerOf(keyOf(place), place.shard);
         if (owner === null && this.#members.hasStandby) isClean = false;
         if (owner === null || owner.url === this.#members.self.url) continue;
         isClean = false;

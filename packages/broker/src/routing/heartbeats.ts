@@ -18,7 +18,7 @@ export type Use = readonly (readonly EphemeralUse[])[];
 
 /** What a member says in requests and responses alike. Part of the peer protocol. */
 interface Status {
-  /** By shard; null = it has not joined the shard yet. */
+  /** By shard; null = it does not hold the shard, or has not joined it yet. */
   readonly facts?: readonly (NodeFacts | null)[];
   /** `Readiness.activeLeader` by shard. */
   readonly leaders?: readonly (string | null)[];
@@ -90,7 +90,13 @@ export class Heartbeats {
     const silentTicksMax = leaseMs / heartbeatMs - 1;
     this.members = new Members(owners[0].view.self, run, silentTicksMax, (node) => this.listener?.membersChanged(node));
     this.readiness = owners.map((owner) => new Readiness(owner, this.members, time, failures));
-    for (const owner of owners) owner.view.watch(() => this.#beat(owner.named?.url, null));
+    for (const owner of owners) {
+      owner.view.watch(() => {
+        // Members without a replica cannot read from the shared log who leads.
+        if (owner.isSelf && owner.shard > 0 && this.members.shards !== undefined) this.announce();
+        else this.#beat(owner.named?.url, null);
+      });
+    }
   }
 
   start(): void {
@@ -170,9 +176,15 @@ export class Heartbeats {
     };
   }
 
-  #hearStatus({ leaders = [], reached = [] }: Status): void {
+  /** @param from the member that has sent it as a request. Only its response reports on the shards that it leads. */
+  #hearStatus({ leaders = [], reached = [] }: Status, from?: string): void {
     this.members.hearOfReached(reached);
-    for (const [shard, url] of leaders.entries()) if (url !== null) this.readiness[shard]?.hearOfLeader(url);
+    for (const { shard, view, node } of this.parts.owners) {
+      const url = leaders[shard];
+      if (!url) continue;
+      this.readiness[shard].hearOfLeader(url);
+      if (url === from && url !== node?.url && !view.isHeld) this.#beat(url, null);
+    }
   }
 
   #hearResponse(response: HeartbeatResponse): void {
@@ -198,12 +210,16 @@ export class Heartbeats {
     if (owners.every(({ shard }) => leaders[shard]) && owners.some(isBridged)) this.readiness[0].handOver(node);
   }
 
-  /** If no member reaches all leaders, none can serve. So those without a majority give their shards to the leader of the first. */
+  /** If no member reaches all leaders, none can serve. So those without a majority give their shards to the leader of the first, or to its side. */
   #handOverIfInMinority(): void {
     const { owners } = this.parts;
     const { named: leader, isCutOff, view } = owners[0];
     if (leader === null || !isCutOff || this.members.reachesMajority || view.facts().sharedLog !== 'receiving') return;
-    for (const { shard, isSelf } of owners) if (isSelf) this.readiness[shard].handOver(leader.node, minorityHandOverMs);
+    for (const owner of owners.filter(({ isSelf }) => isSelf)) {
+      const holders = owner.view.nodes();
+      const to = holders.find(({ url }) => url === leader.url) ?? holders.find(({ url }) => !this.members.reaches(url));
+      if (to !== undefined) this.readiness[owner.shard].handOver(to.node, minorityHandOverMs);
+    }
   }
 
   respond(request: HeartbeatRequest): HeartbeatResponse {
@@ -212,10 +228,11 @@ export class Heartbeats {
     if (!this.members.reaches(from.url)) this.#beat(from.url, null);
     const reports = this.parts.owners.map(({ shard, view }) => {
       const own = facts[shard];
-      const report = own ? view.hear(own) : null;
-      return view.decidesHere ? report : null;
+      if (own) view.hear(own);
+      // A member that has opened the first shard can forward to the others, whether it has a replica of them or not.
+      return view.decidesHere && (own || facts[0]?.replicas) ? view.report() : null;
     });
-    this.#hearStatus(request);
+    this.#hearStatus(request, from.url);
     this.listener?.heard(from.url, use);
     return { ...this.members.heartbeat(), ...this.#status(), reports };
   }

@@ -20,6 +20,8 @@ export interface Heartbeat extends ClusterNode {
   readonly isExcluded?: boolean;
   /** Of the calls between the parts of an ephemeral queue. Members of 0.10 take no queues beside a ready member without it. */
   readonly partProtocol?: number;
+  /** The shards whose tenants' queues it takes. Missing = all. */
+  readonly shards?: readonly number[] | undefined;
 }
 
 const partProtocol = 2;
@@ -53,7 +55,8 @@ export class Members {
   readonly #peers = new Map<string, Peer>();
   /** Members that have responded to a heartbeat since this one last became a standby. */
   readonly #answered = new Set<string>();
-  #ready: readonly { readonly node: ClusterNode; readonly seed: number }[] = [];
+  #ready: readonly (Pick<Heartbeat, 'shards'> & { readonly node: ClusterNode; readonly seed: number })[] = [];
+  #shards: Heartbeat['shards'];
   #state: MemberState = 'standby';
   #number = 0;
 
@@ -73,6 +76,16 @@ export class Members {
     if (state === this.#state) return;
     this.#state = state;
     if (state === 'standby') this.#answered.clear();
+    this.#update();
+  }
+
+  get shards(): Heartbeat['shards'] {
+    return this.#shards;
+  }
+
+  set shards(shards: Heartbeat['shards']) {
+    if (shards?.join() === this.#shards?.join()) return;
+    this.#shards = shards;
     this.#update();
   }
 
@@ -168,14 +181,15 @@ export class Members {
     });
   }
 
-  /** The hash ranks the members for a queue, and they get its parts in turn. Null = no member is ready. */
-  ownerOf(key: string): ClusterNode | null {
+  /** The hash ranks the members for a queue, and they get its parts in turn. Null = no member with the shard is ready. */
+  ownerOf(key: string, shard = 0): ClusterNode | null {
+    const ready = this.#ready.filter(({ shards }) => shards?.includes(shard) !== false);
     const hash = placementHash(homeName(key));
     let owner: ClusterNode | null = null;
     let above = Number.POSITIVE_INFINITY;
-    for (let rank = partOfName(key) % this.#ready.length; rank >= 0; rank--) {
+    for (let rank = partOfName(key) % ready.length; rank >= 0; rank--) {
       let highest = -1;
-      for (const { node, seed } of this.#ready) {
+      for (const { node, seed } of ready) {
         const weight = mixHash(hash ^ seed);
         if (weight <= highest || weight >= above) continue;
         highest = weight;
@@ -188,7 +202,8 @@ export class Members {
 
   heartbeat(): Heartbeat {
     this.#number++;
-    const own = { node: this.self.node, url: this.self.url, run: this.#run, number: this.#number, partProtocol };
+    const { node, url } = this.self;
+    const own = { node, url, run: this.#run, number: this.#number, partProtocol, shards: this.#shards };
     return this.#state === 'excluded' ? { ...own, state: 'gone', isExcluded: true } : { ...own, state: this.#state };
   }
 
@@ -205,7 +220,8 @@ export class Members {
       isRefusing: false,
       cannotReachSelf,
     });
-    if (peer === undefined || stateOf(peer) !== heartbeat.state || peer.last.run !== heartbeat.run)
+    const isSame = peer?.last.run === heartbeat.run && peer.last.shards?.join() === heartbeat.shards?.join();
+    if (!isSame || stateOf(peer) !== heartbeat.state)
       this.#update(hasFailed && peer !== undefined && stateOf(peer) === 'ready' ? heartbeat : undefined);
   }
 
@@ -266,7 +282,11 @@ export class Members {
     const others = [...this.#peers.values()].filter((peer) => stateOf(peer) === 'ready').map(({ last }) => last);
     this.#ready = [...others, ...(this.#state === 'ready' ? [this.self] : [])]
       .sort((a, b) => (a.url < b.url ? -1 : 1))
-      .map((node) => ({ node, seed: placementHash(node.url) }));
+      .map((node) => ({
+        node,
+        seed: placementHash(node.url),
+        shards: node === this.self ? this.#shards : (node as Heartbeat).shards,
+      }));
     this.#changed(failed);
   }
 }

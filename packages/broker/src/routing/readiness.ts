@@ -36,6 +36,7 @@ export class Readiness {
   #servedMs = Number.NEGATIVE_INFINITY;
   #behindSinceMs = Number.POSITIVE_INFINITY;
   #leaderSequence = 0;
+  #leaderEpoch = 0;
   #hasJoined = false;
   #handedOverMs = Number.NEGATIVE_INFINITY;
   /** URL of the leader at the last tick. */
@@ -109,7 +110,7 @@ export class Readiness {
   /** What this member reports. Null until it has followed the shard, so it is not ready while it first copies or opens its data. */
   get facts(): NodeFacts | null {
     const { view } = this.#owner;
-    this.#hasJoined ||= view.owner !== null;
+    this.#hasJoined = view.isHeld && (this.#hasJoined || view.owner !== null);
     return this.#hasJoined ? view.facts() : null;
   }
 
@@ -118,11 +119,14 @@ export class Readiness {
     // The response may have crossed a change of leader.
     if (view.decidesHere) return;
     const nowMs = this.#time.nowMs();
-    this.#servedMs = nowMs;
     const [leader] = report.nodes;
+    // A leader that wakes from a pause may not know its successor yet.
+    if (leader.epoch < this.#leaderEpoch && nowMs - this.#servedMs < unansweredMs) return;
+    this.#leaderEpoch = leader.epoch;
+    this.#servedMs = nowMs;
     const { applied, replication } = view.facts();
     this.#leaderSequence = leader.applied;
-    const isBehind = replication === 'stalled' || leader.applied - applied > lag.entriesMax;
+    const isBehind = view.isHeld && (replication === 'stalled' || leader.applied - applied > lag.entriesMax);
     this.#behindSinceMs = isBehind ? Math.min(this.#behindSinceMs, nowMs) : Number.POSITIVE_INFINITY;
     view.learn(report);
     this.#owner.announce({ node: leader.node, url: leader.url });
@@ -134,7 +138,8 @@ export class Readiness {
     const { applied, epoch, problem, replication, synced } = view.facts();
     if (view.decidesHere || own.state === 'stopping') return { ...own, epoch };
     const isServed = !isCutOff && this.#time.nowMs() - this.#servedMs <= holdMs;
-    const isBehind = this.#servedMs - this.#behindSinceMs > lag.ms;
+    const isOpening = view.isHeld && this.facts === null;
+    const isBehind = this.#servedMs - this.#behindSinceMs > lag.ms || (isOpening && isServed);
 
     return {
       state: isServed && !isBehind && replication !== 'refused' ? 'healthy' : 'settling',
@@ -155,7 +160,8 @@ export class Readiness {
   get #leaderFailure(): string {
     const { named: node, view } = this.#owner;
     // While a new member copies the leader's data directory, it knows no leader yet.
-    const urls = node === null && view.nodes().length === 1 ? this.#failures.failedUrls : [node?.url ?? ''];
+    const urls =
+      node === null && view.isHeld && view.nodes().length === 1 ? this.#failures.failedUrls : [node?.url ?? ''];
     return urls.map((url) => this.#failureOf(url)).join('; ');
   }
 
@@ -164,14 +170,15 @@ export class Readiness {
     return cause === undefined ? '' : `${this.#owner.view.self.node} cannot reach ${url}: ${cause}`;
   }
 
-  /** The members, this broker first, with failed connections among their problems. */
+  /** `ClusterView.nodes`, with failed connections among their problems. */
   members(): KnownNode[] {
     const nodes = this.#owner.view.nodes();
     // A leader that was never reached has no row of its own.
     const isLeaderListed = nodes.some(({ url }) => url === this.#owner.named?.url);
     return nodes.map((node, i) => {
       this.#failures.observe(node);
-      const failure = i === 0 && !isLeaderListed ? this.#leaderFailure : this.#failureOf(node.url);
+      const failure =
+        i === 0 && this.#owner.view.isHeld && !isLeaderListed ? this.#leaderFailure : this.#failureOf(node.url);
       return { ...node, problem: [failure, node.problem, node.lostReplicas].filter(Boolean).join('; ') };
     });
   }

@@ -14,7 +14,15 @@ const tickMs = 500;
 async function startMember(isAnswered = true) {
   const self = { node: 'x', url: 'x' };
   const facts = { ...self, epoch: 1, replication: 'ok', features, knowsMembers: true };
-  const view = { self, owner: self, decidesHere: true, nodes: () => [facts], facts: () => facts, watch: () => null };
+  const view = {
+    self,
+    owner: self,
+    isHeld: true,
+    decidesHere: true,
+    nodes: () => [facts],
+    facts: () => facts,
+    watch: () => null,
+  };
   const clock = { ms: 60_000 };
   const logged: string[] = [];
   let nextTick: () => void;

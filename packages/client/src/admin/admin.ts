@@ -20,6 +20,7 @@ import type {
   PartitionBacklogPage,
   PartitionLiveness,
   Peek,
+  Placement,
   QueueDepth,
   QueueDetail,
   QueueFiguresDetail,
@@ -28,6 +29,7 @@ import type {
   QueueList,
   QueueOperations,
   QuotaBody,
+  RebalanceBody,
   Redrive,
   RemovedNode,
   ReplayResult,
@@ -291,8 +293,19 @@ export class Admin extends Inventory {
   }
 
   /**
-   * Keeps a broker of the cluster from deciding until it is started again; if it decides, another one takes over first. Then it can be
-   * stopped without a pause. For callers of the default tenant.
+   * Starts to spread the replicas of the shards evenly over the members that are up. The `placement` of `getClusterMembers` lists
+   * the moves that have not finished. For callers of the default tenant.
+   *
+   * @example
+   * const { moves } = await client.admin.rebalanceCluster({ dryRun: true });
+   */
+  rebalanceCluster(options: RebalanceBody = {}): Promise<Placement> {
+    return this.send('POST', '/api/v1/raft/rebalance', options);
+  }
+
+  /**
+   * Keeps a broker of the cluster from deciding until it is started again; if it decides, another one takes over first. Once its replicas
+   * have moved, it can be stopped without a pause. For callers of the default tenant.
    *
    * @example
    * await client.admin.removeClusterMember('broker-b');

@@ -6,6 +6,7 @@ export const AccountChangesShape: Shape = { fields: { maxLeasedPartitions: 'numb
 export const PauseTermsShape: Shape = { fields: { until: 'Date string', by: 'string', reason: 'string' } };
 export const PartitionDeleteOptionsShape: Shape = { fields: { dryRun: 'boolean', force: 'boolean' } };
 export const QuotaBodyShape: Shape = { fields: { tenant: 'string', maxBytes: 'number', maxEphemeralBytes: 'number', maxEphemeralMessagesPerSecond: 'number', maxEphemeralQueues: 'number', maxGroups: 'number', maxKeyBytes: 'number', maxMessagesPerSecond: 'number', maxParkedPolls: 'number', maxPartitions: 'number', maxPositions: 'number', maxQueues: 'number', maxTimers: 'number' } };
+export const RebalanceBodyShape: Shape = { fields: { dryRun: 'boolean', without: 'string' } };
 export const KeySelectionShape: Shape = { fields: { prefix: 'string', after: 'string', limit: 'number' } };
 export const LaneSelectionShape: Shape = { fields: { sort: { or: 'string', words: ['leased', 'name', 'stuck', 'waiting'] }, prefix: 'string', group: 'string', limit: 'number' } };
 export const DeadLetterShape: Shape = { fields: { id: 'string', queue: 'string', partition: 'string', partitionId: 'string', createdAt: 'string', consumerGroup: 'string', offset: 'number', messageId: 'string', headers: { fields: {}, values: 'string' }, transactionId: 'string', data: 'any', payload: 'any', errorMessage: 'string', retryCount: 'number', failedAt: 'string', isEncrypted: 'boolean' }, isOpen: true };
@@ -91,6 +92,7 @@ export const Admin = {
   deleteTenant: [{ tenant: 'string' }, 'Promise', true],
   getClusterMembers: [{}, 'Promise'],
   handOver: [{ 'to?': 'string', 'shard?': 'number' }, 'Promise', true],
+  rebalanceCluster: [{ 'options?': RebalanceBodyShape }, 'Promise'],
   removeClusterMember: [{ node: 'string' }, 'Promise', true],
   getAuditLog: [{ 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   getTracesByName: [{ name: 'string', 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],

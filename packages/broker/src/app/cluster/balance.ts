@@ -4,7 +4,7 @@ import type { ClusterNode, ClusterView, KnownNode } from '../../engine/mod.ts';
 /** A broker of which nothing was heard for so long gets nothing. */
 const silentMs = 3000;
 /** One that is further behind would need longer to take over. */
-const behindEntriesMax = 1000;
+export const behindEntriesMax = 1000;
 /** A broker that misses a hand-over gets no shard for a while, twice as long after each further miss: the first may be just a pause of its process. */
 const backoffMs = { first: 5000, max: 600_000 } as const;
 
@@ -13,6 +13,8 @@ export interface BalanceOptions {
   readonly views: readonly ClusterView[];
   /** URLs of the brokers that this one, or another member, cannot reach. */
   unreachable(): readonly string[];
+  /** Their URLs, by shard. */
+  leaders(): (string | undefined)[];
   log(level: 'info' | 'warn', text: string): void;
 }
 
@@ -27,12 +29,17 @@ export interface Move {
  * decides.
  *
  * @param avoided URLs of brokers that get nothing
+ * @param leaders their URLs, by shard
  */
-export function findMove(views: readonly ClusterView[], avoided: ReadonlySet<string>): Move | null {
+export function findMove(
+  views: readonly ClusterView[],
+  avoided: ReadonlySet<string>,
+  leaders = views.map(({ owner }) => owner?.url),
+): Move | null {
   const counts = new Map<string, number>();
-  for (const { owner } of views) {
-    if (owner === null) return null;
-    counts.set(owner.url, (counts.get(owner.url) ?? 0) + 1);
+  for (const url of leaders) {
+    if (url === undefined) return null;
+    counts.set(url, (counts.get(url) ?? 0) + 1);
   }
   const countOf = ({ url }: ClusterNode): number => counts.get(url) ?? 0;
   // A removal reaches each shard separately, so a hand-over can overtake it. Removed in one shard is removed in all.
@@ -40,10 +47,12 @@ export function findMove(views: readonly ClusterView[], avoided: ReadonlySet<str
     views.flatMap((view) => view.nodes().flatMap(({ url, mayDecide }) => (mayDecide ? [] : url))),
   );
   // A broker that has just started runs the first shard before the others, and cannot serve without them.
-  const runsAllShards = (url: string): boolean =>
-    views.every((view) =>
-      view.nodes().some((node) => node.url === url && node.heardMs <= silentMs && node.problem === ''),
-    );
+  const runsAllShards = (url: string): boolean => {
+    const held = views[0].nodes().find((node) => node.url === url)?.replicas?.held;
+    const runs = (view: ClusterView): boolean =>
+      view.nodes().some((node) => node.url === url && node.heardMs <= silentMs && node.problem === '');
+    return views.every((view, shard) => (shard > 0 && held?.includes(shard) === false) || runs(view));
+  };
   // The first shard also has the default tenant: it goes last.
   for (let shard = views.length - 1; shard >= 0; shard--) {
     const view = views[shard];
@@ -71,13 +80,13 @@ export function findMove(views: readonly ClusterView[], avoided: ReadonlySet<str
 export const balancing = { intervalMs: 10_000, findMove };
 
 /** Looks regularly, until the returned function is called. */
-export function keepBalance({ views, unreachable, log }: BalanceOptions): () => void {
+export function keepBalance({ views, unreachable, leaders, log }: BalanceOptions): () => void {
   const avoided = new Set<string>();
   /** Consecutive missed hand-overs, by URL. */
   const misses = new Map<string, number>();
   let isMoving = false;
   const look = async (): Promise<void> => {
-    const move = isMoving ? null : balancing.findMove(views, new Set([...avoided, ...unreachable()]));
+    const move = isMoving ? null : balancing.findMove(views, new Set([...avoided, ...unreachable()]), leaders());
     if (move === null) return;
     const { shard, to } = move;
     isMoving = true;

@@ -17,6 +17,10 @@ export class ClusterNodes {
     this.#removed.set(url, startedAt);
   }
 
+  forget(url: string): void {
+    this.#heard.delete(url);
+  }
+
   isRemoved({ url, startedAt }: NodeRun): boolean {
     return this.#removed.has(url) && this.#removed.get(url) === startedAt;
   }

@@ -6,6 +6,7 @@
 import { hostname } from 'node:os';
 import { ClusterMember, type MemberParts } from '../../cluster/member.ts';
 import { ReplacedLog, replacedLogLimits } from '../../cluster/replaced-log.ts';
+import { Replica } from '../../cluster/replica.ts';
 import { refusesConnections } from '../../cluster/transport/peer/refuses-connections.ts';
 import { type TrimRule, trimBefore } from '../../cluster/trimming.ts';
 import type { BrokerState } from '../../core/mod.ts';
@@ -16,6 +17,7 @@ import type {
   ClusterReport,
   ClusterView,
   HandedOver,
+  HeldShards,
   KnownNode,
   NodeFacts,
 } from '../../engine/mod.ts';
@@ -31,11 +33,12 @@ import { reportSync } from '../../storage/backup/replica-sync.ts';
 import type { Membership } from '../../storage/folder/membership.ts';
 import { fingerprintOf } from '../key-check.ts';
 import { housekeepingOptions } from '../shards/shard-options.ts';
+import { behindEntriesMax } from './balance.ts';
 import { ClusterNodes } from './cluster-nodes.ts';
 import { FolderLender } from './lent-folder.ts';
 import { LogErasure } from './log-erasure.ts';
 import { openPeers } from './open-peers.ts';
-import { copyFromCluster, reportTo } from './peer-folder.ts';
+import { copyFromCluster, eraseFolder, reportTo } from './peer-folder.ts';
 
 /** The same in all threads of the process. */
 const startedAt = performance.timeOrigin;
@@ -81,7 +84,7 @@ function tooOld({ node, version }: NodeFacts): string {
 export interface ClusterParts
   extends Omit<
     MemberParts,
-    'options' | 'mayClaim' | 'isInMinority' | 'mayQuiesce' | 'copyFolder' | 'refusesConnections'
+    'options' | 'mayClaim' | 'isInMinority' | 'mayQuiesce' | 'copyFolder' | 'refusesConnections' | 'replica'
   > {
   /** Number of the shard. */
   readonly shard: number;
@@ -91,23 +94,38 @@ export interface ClusterParts
   readonly fail?: ((error: Error) => void) | undefined;
 }
 
+/** What a further shard knows of the whole cluster, from the first shard. */
+export interface Standing {
+  readonly isInMinority: boolean;
+  /** The most shards that any member holds. They share its memory and its budget for tiered storage. */
+  readonly heldMax: number;
+}
+
 export class ClusterSide implements ClusterView {
   readonly self: ClusterNode;
   readonly name: string;
   readonly member: ClusterMember;
   readonly folder: FolderLender;
   readonly peers: Peers;
+  standing: Standing;
+  /** Set in the first of several shards. */
+  heldShards: () => HeldShards | undefined = () => undefined;
+  /** Null in the first shard, which every member holds. */
+  readonly replica: Replica | null;
   readonly #parts: ClusterParts;
   readonly #nodes = new ClusterNodes();
   readonly #shards: number;
+  readonly #leaseMs: number;
   readonly #listeners = new Set<() => void>();
   /** Tenants by name, as they were when somebody asked for them last. */
   readonly #tenants = new Map<string, Caller>();
   /** After handing over in `epoch`, this broker claims nothing until another one has, or until `untilMs` on the monotonic clock. */
   #rest = { epoch: 0, untilMs: 0 };
-  #shard: Shard | null = null;
+  /** Null until `connect`. */
+  shard: Shard | null = null;
   #tokens: TokenReplication | null = null;
-  readonly #leaving = new AbortController();
+  /** Fires when this broker stops, or gives up its replica. */
+  #leaving = new AbortController();
   readonly #trimTimer: NodeJS.Timeout;
   readonly #measureTimer: NodeJS.Timeout;
   readonly #replacedLog: ReplacedLog;
@@ -128,11 +146,14 @@ export class ClusterSide implements ClusterView {
   #isTrimmed = true;
   /** Set from the start of a copy until it is open and the regular heartbeats take over. */
   #reportCopy: (() => void) | null = null;
+  /** '' = no copy is under way. */
+  #copyProgress = '';
 
   constructor(config: BrokerConfig, parts: ClusterParts) {
     this.self = { node: nodeName(config), url: config.advertise.replace(/\/$/, '') };
     this.name = config.clusterName;
     this.#shards = config.shards;
+    this.#leaseMs = config.clusterLeaseMs;
     this.#parts = parts;
     this.peers = openPeers(config, parts.log);
     this.folder = new FolderLender(parts.disk);
@@ -145,8 +166,12 @@ export class ClusterSide implements ClusterView {
     this.#trimTimer.unref();
     this.#measureTimer = setInterval(() => void this.#measure(rule), Math.min(measureMs, stepMs));
     this.#measureTimer.unref();
+    this.standing = { isInMinority: false, heldMax: config.shards };
+    const replicaParts = { disk: parts.disk, erase: () => this.#erase(), changed: () => this.#heldChanged() };
+    this.replica = parts.shard === 0 ? null : new Replica(replicaParts);
     this.member = new ClusterMember({
       ...parts,
+      replica: this.replica ?? undefined,
       options: {
         ...this.self,
         leaseMs: config.clusterLeaseMs,
@@ -160,10 +185,7 @@ export class ClusterSide implements ClusterView {
       // The stored heartbeats of the first shard show on behalf of all whether NATS works.
       ...(parts.shard > 0 && { mayQuiesce: () => this.#mayQuiesce(config.clusterLeaseMs) }),
       mayClaim: () => this.#mayDecide && this.#lackedShards === 0 && !this.#isResting && !this.#awaitsHalt(),
-      isInMinority: () => {
-        const others = this.others();
-        return 2 * (1 + others.filter(({ heardMs }) => heardMs <= config.clusterLeaseMs).length) < 1 + others.length;
-      },
+      isInMinority: () => (parts.shard === 0 ? this.isInMinority : this.standing.isInMinority),
     });
     this.#replacedLog = new ReplacedLog(parts, parts.disk, this.self.node);
     this.#checkLogLater();
@@ -173,7 +195,64 @@ export class ClusterSide implements ClusterView {
     };
   }
 
+  get isHeld(): boolean {
+    return this.replica === null || this.replica.isHeld === true;
+  }
+
+  #heldChanged(): void {
+    const { shared } = this.#parts;
+    if (this.isHeld) shared.connect?.();
+    else void shared.close();
+    this.#cancelLogCheck();
+    this.#checkLogLater();
+    this.#changed();
+  }
+
+  /** Deletes this broker's replica. Does nothing at the leader. */
+  async drop(): Promise<void> {
+    if (this.member.ownership.isSelf || this.replica?.isHeld !== true) return;
+    const dropped = this.replica.drop();
+    this.member.stopFollowing();
+    if (this.#copyProgress !== '') this.#leaving.abort();
+    await dropped;
+  }
+
+  async #erase(): Promise<void> {
+    const { dataDisk, folder, log } = this.#parts;
+    await this.#endFolderWork();
+    this.#leaving = new AbortController();
+    this.#syncReport = null;
+    this.#reportCopy = null;
+    for (const { url } of this.others()) this.#nodes.forget(url);
+    this.member.forgetFolder();
+    await folder.discard(() => eraseFolder(dataDisk));
+    log('info', 'the shard is placed on other members, and its data directory here is deleted');
+  }
+
+  /** The member has no replica of this shard any more. */
+  forget(url: string): void {
+    this.#nodes.forget(url);
+  }
+
+  /** See `ClusterMember.isComplete`. It is also not far behind any other member. */
+  get isComplete(): boolean {
+    const applied = this.member.progress.sequence;
+    return this.member.isComplete && this.others().every((other) => other.applied - applied <= behindEntriesMax);
+  }
+
+  /** True while this broker hears fewer than half of the members. */
+  get isInMinority(): boolean {
+    const others = this.others();
+    return 2 * (1 + others.filter(({ heardMs }) => heardMs <= this.#leaseMs).length) < 1 + others.length;
+  }
+
+  /** It has led, or has had a leader's report, or the log has had no leader. */
+  get hasMetMembers(): boolean {
+    return this.#joinedMs !== null || this.member.epoch === 0;
+  }
+
   #checkLogLater(): void {
+    if (!this.isHeld) return;
     const check = (): void => {
       const isSilent = !this.decidesHere && this.member.logState !== 'receiving';
       if (isSilent || this.#replacedLog.isHaltDue) void this.#replacedLog.check();
@@ -193,7 +272,12 @@ export class ClusterSide implements ClusterView {
   /** The leader keeps the shared log for members that report to it. Otherwise a slow copy would be outdated when it ends. */
   async #copyFolder(url: string, member: string): Promise<Membership> {
     const { dataDisk: disk, shard, shared, log } = this.#parts;
-    const order = { disk, shard, member, peers: this.peers, self: this.facts(), signal: this.#leaving.signal, log };
+    const progress = (text: string): void => {
+      this.#copyProgress = text;
+    };
+    progress(`copying the data of ${url}`);
+    const { signal } = this.#leaving;
+    const order = { disk, shard, member, peers: this.peers, self: this.facts(), signal, log, progress };
     this.#reportCopy = () => {
       // A full stream would stop all writes.
       if ((this.#logBytes ?? 0) > (shared.bytesMax ?? Number.POSITIVE_INFINITY) / 2) return;
@@ -204,6 +288,8 @@ export class ClusterSide implements ClusterView {
     } catch (error) {
       this.#reportCopy = null;
       throw error;
+    } finally {
+      progress('');
     }
   }
 
@@ -229,6 +315,7 @@ export class ClusterSide implements ClusterView {
   }
 
   async #measure(rule: TrimRule): Promise<void> {
+    if (!this.isHeld) return;
     const { isFollowing, refusal } = this.member;
     if (this.owner !== null && this.member.store !== null) this.#reportCopy = null;
     this.#reportCopy?.();
@@ -276,6 +363,7 @@ export class ClusterSide implements ClusterView {
   /** Lets this broker go, and breaks off the copy of a folder that it may be making. */
   leave(): void {
     this.#leaving.abort();
+    this.replica?.leave();
     this.member.leave();
   }
 
@@ -284,6 +372,10 @@ export class ClusterSide implements ClusterView {
     clearInterval(this.#trimTimer);
     clearInterval(this.#measureTimer);
     this.#cancelLogCheck();
+    await this.#endFolderWork();
+  }
+
+  async #endFolderWork(): Promise<void> {
     this.#leaving.abort();
     await this.#syncReport;
     await this.folder.closeAll();
@@ -291,7 +383,7 @@ export class ClusterSide implements ClusterView {
 
   /** @param shard decides when it is this broker's turn */
   connect(shard: Shard, tokens: TokenReplication | null): void {
-    this.#shard = shard;
+    this.shard = shard;
     this.#tokens = tokens;
   }
 
@@ -304,7 +396,7 @@ export class ClusterSide implements ClusterView {
     return this.#nodes.others(this.self.url);
   }
 
-  note(facts: NodeFacts, heardMs = 0): void {
+  hear(facts: NodeFacts, heardMs = 0): void {
     const { tokenProposal: _, ...relayed } = facts;
     this.#nodes.hear(relayed, heardMs);
     this.#tokens?.hear(facts);
@@ -349,7 +441,7 @@ export class ClusterSide implements ClusterView {
   }
 
   get #isServing(): boolean {
-    return this.#shard?.isServing === true;
+    return this.shard?.isServing === true;
   }
 
   get decidesHere(): boolean {
@@ -362,7 +454,7 @@ export class ClusterSide implements ClusterView {
 
   async forgetfulQueues(): Promise<ReadonlySet<string> | null> {
     // After a hand-over the folder is opened again.
-    for (let ms = 0; this.member.store === null && ms < openMs; ms += openLookMs) {
+    for (let ms = 0; this.member.store === null && this.isHeld && ms < openMs; ms += openLookMs) {
       await new Promise((resolve) => {
         setTimeout(resolve, openLookMs);
       });
@@ -381,7 +473,7 @@ export class ClusterSide implements ClusterView {
   callerOf(name: string): Caller | undefined {
     const { isFollowing, store } = this.member;
     let found: Caller | undefined;
-    if (this.#isServing) found = this.#shard?.tenants.callerOf(name);
+    if (this.#isServing) found = this.shard?.tenants.callerOf(name);
     else if (isFollowing && store !== null) {
       const tenant = store.state.tenants.named(name);
       found = tenant === undefined ? undefined : callerFor(tenant);
@@ -421,6 +513,7 @@ export class ClusterSide implements ClusterView {
   get #problem(): string {
     const { isCutOff, isFollowing, isLogAway, refusal } = this.member;
     if (refusal !== '') return refusal;
+    if (this.#copyProgress !== '') return this.#copyProgress;
     if (this.#replacedLog.problem !== '') return this.#replacedLog.problem;
     const { problem = '' } = this.#parts.shared;
     const cause = problem === '' ? '' : `: ${problem}`;
@@ -430,13 +523,13 @@ export class ClusterSide implements ClusterView {
     const lacked = this.#lackedShards;
     if (lacked > 0)
       return `the cluster has tenants in ${lacked} shards, and this broker has ${this.#shards}: start it with --shards ${lacked} or more`;
-    return this.#isServing || isFollowing ? '' : (this.#shard?.health().detail ?? '');
+    return this.#isServing || isFollowing ? '' : (this.shard?.health().detail ?? '');
   }
 
   facts(): NodeFacts {
     const { folder } = this.#parts;
     const { store, epoch, isCutOff, isIdle, refusal } = this.member;
-    const { tier, detail } = this.#shard?.health() ?? {};
+    const { tier, detail } = this.shard?.health() ?? {};
     return {
       ...this.self,
       version,
@@ -462,6 +555,7 @@ export class ClusterSide implements ClusterView {
       features,
       knowsMembers: this.#joinedMs !== null && performance.now() - this.#joinedMs >= reportMs,
       shards: this.#shards,
+      replicas: this.heldShards(),
       erasureAgeSeconds: this.member.erasureAgeSeconds,
       ...(tier && { tier }),
       ...(this.#isServing && detail && { detail }),
@@ -472,16 +566,15 @@ export class ClusterSide implements ClusterView {
     return [{ ...this.facts(), heardMs: 0 }, ...this.#nodes.others(this.self.url)];
   }
 
-  hear(facts: NodeFacts): ClusterReport {
-    this.note(facts);
+  report(): ClusterReport {
     return { nodes: this.nodes(), removed: this.removed };
   }
 
   learn({ nodes, removed }: ClusterReport): void {
-    // Whichever comes second is refused: this broker here, or an older one that joins later in `note`.
+    // Whichever comes second is refused: this broker here, or an older one that joins later in `hear`.
     const older = nodes.find((node) => isTooOld(node) && !removed.includes(node.url));
     if (older !== undefined && this.#joinedMs === null) this.#parts.fail?.(new Error(tooOld(older)));
-    for (const { heardMs, ...facts } of nodes) this.note(facts, heardMs);
+    for (const { heardMs, ...facts } of nodes) this.hear(facts, heardMs);
     this.#joinedMs ??= performance.now();
     this.member.hearOwner(nodes[0]);
     // The report may still describe the previous run of this broker.
@@ -499,7 +592,7 @@ export class ClusterSide implements ClusterView {
     const startedMs = performance.now();
     this.#rest = { epoch: this.member.epoch, untilMs: startedMs + restMs };
     this.member.successor = to;
-    const [{ node, atMs }] = await Promise.all([this.#nextOwner(), this.#shard?.handOver()]).finally(() => {
+    const [{ node, atMs }] = await Promise.all([this.#nextOwner(), this.shard?.handOver()]).finally(() => {
       // A later shutdown must not make the others wait for this successor.
       this.member.successor = '';
     });

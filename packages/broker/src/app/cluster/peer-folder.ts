@@ -33,14 +33,16 @@ export interface CopyOrder {
   readonly member: string;
   readonly peers: Peers;
   readonly self: NodeFacts;
-  /** Fires when this broker stops. */
+  /** Fires when this broker stops, or gives the shard up. */
   readonly signal: AbortSignal;
   log(level: 'info' | 'warn', text: string): void;
+  /** Told how far the copy is. */
+  progress(text: string): void;
 }
 
 /** Copies the leader's data directory or, if that fails, the first follower's that is sound. */
 export async function copyFromCluster(leaderUrl: string, order: CopyOrder): Promise<Membership> {
-  const { disk, member, self, signal, log } = order;
+  const { disk, self, signal, log } = order;
   const isSource = ({ url, synced, problem, heardMs }: KnownNode): boolean =>
     url !== leaderUrl && url !== self.url && synced > 0 && problem === '' && heardMs <= liveMs;
   const urls = [leaderUrl];
@@ -48,7 +50,7 @@ export async function copyFromCluster(leaderUrl: string, order: CopyOrder): Prom
   for (const url of urls) {
     log('info', `copying the data directory of ${url}`);
     try {
-      return await withPeer(url, order, (peer) => copyPeerFolder(disk, peer, member, log));
+      return await withPeer(url, order, (peer) => copyPeerFolder(peer, order));
     } catch (error) {
       if (signal.aborted) throw new OwnerMoved('this broker leaves the cluster');
       const failure = `the copy from ${url} failed: ${(error as Error).message}`;
@@ -67,6 +69,17 @@ export async function copyFromCluster(leaderUrl: string, order: CopyOrder): Prom
     await rm(join(disk.location, unfinishedCopy), { recursive: true, force: true });
   }
   throw new Error(failures.join('; '));
+}
+
+/** Empties a locked data directory. Until the end, its marker keeps a crash from leaving something that looks whole. */
+export async function eraseFolder(disk: NodeDisk): Promise<void> {
+  const remove = (name: string): Promise<void> => rm(join(disk.location, name), { recursive: true, force: true });
+  await disk.makeFolder(unfinishedCopy);
+  await disk.syncFolder('');
+  for (const name of await disk.list('')) if (name !== unfinishedCopy && name !== 'lock') await remove(name);
+  await disk.syncFolder('');
+  await remove(unfinishedCopy);
+  await disk.syncFolder('');
 }
 
 /** Sends one heartbeat. Resolves with the members that the leader knows, or with none if it does not respond. */
@@ -92,12 +105,8 @@ async function withPeer<Result>(
 }
 
 /** Replaces the content of a data folder, which must be locked. Rejects with errors of either disk; the next call begins anew. */
-async function copyPeerFolder(
-  disk: NodeDisk,
-  peer: ReadableDisk,
-  member: string,
-  log: (level: 'info' | 'warn', text: string) => void,
-): Promise<Membership> {
+async function copyPeerFolder(peer: ReadableDisk, order: CopyOrder): Promise<Membership> {
+  const { disk, member, log } = order;
   const { location } = disk;
   const copy = new NodeDisk(join(location, unfinishedCopy));
   await rm(copy.location, { recursive: true, force: true });
@@ -107,7 +116,7 @@ async function copyPeerFolder(
   // Read before the log: entries that the copy has twice are passed over, and none may be missing.
   const known = await readMembership(peer);
   if (known === null || known.isForked === true) throw new Error(`${peer.location} belongs to no cluster`);
-  const facts = await copyAll(peer, copy, log);
+  const facts = await copyAll(peer, copy, order);
   for (const folder of [segmentFolder, snapshotFolder, '']) await copy.syncFolder(folder);
   for (const folder of [snapshotFolder, segmentFolder]) {
     await rm(join(location, folder), { recursive: true, force: true });
@@ -121,20 +130,18 @@ async function copyPeerFolder(
   return membership;
 }
 
-async function copyAll(
-  peer: ReadableDisk,
-  copy: NodeDisk,
-  log: (level: 'info' | 'warn', text: string) => void,
-): Promise<CopyFacts> {
-  let status = 'opening its files';
-  const timer = setInterval(() => log('info', `copying the data of ${peer.location}: ${status}`), tellMs);
+async function copyAll(peer: ReadableDisk, copy: NodeDisk, { log, progress }: CopyOrder): Promise<CopyFacts> {
+  let status = '';
+  const timer = setInterval(() => log('info', status), tellMs);
   const watcher = {
     signal: new AbortController().signal,
     status: (text: string) => {
-      status = text;
+      status = `copying the data of ${peer.location}: ${text}`;
+      progress(status);
     },
     warn: (text: string) => log('warn', text),
   };
+  watcher.status('opening its files');
   try {
     const { facts } = await copyFolder(peer, copy, await createHasher(0, 0), { earlier: null, fullShare }, watcher);
     return facts;

@@ -1,6 +1,7 @@
 /**
  * One shard of a cluster as its thread sees it, for the main thread, which speaks with the other brokers: the thread tells a picture whenever something
  * has changed, and twice a second. While the shard is idle, it does so once a second, and only then gets the heartbeats of idle members.
+ * The heartbeats about a shard that this broker does not hold stay on the main thread.
  */
 import type { MessagePort } from 'node:worker_threads';
 import type {
@@ -16,7 +17,9 @@ import type {
 } from '../../engine/mod.ts';
 import { version } from '../../platform/config/version.ts';
 import { onTicks } from '../../platform/system/ticker.ts';
-import type { ClusterSide } from './cluster-side.ts';
+import type { KeptShard } from '../../routing/replicas/keeper.ts';
+import { ClusterNodes } from './cluster-nodes.ts';
+import type { ClusterSide, Standing } from './cluster-side.ts';
 
 const tellMs = 500;
 
@@ -24,6 +27,7 @@ interface Picture extends ClusterReport {
   readonly owner: ClusterNode | null;
   readonly decidesHere: boolean;
   readonly figures: ClusterFigures;
+  readonly replica: KeptShard['replica'];
 }
 
 interface Asked {
@@ -46,7 +50,7 @@ interface Heartbeat {
 const calls = {
   hear: async (side: ClusterSide, heard: readonly (Heartbeat & { readonly ageMs: number })[]): Promise<void> => {
     for (const { facts, report, ageMs } of heard) {
-      if (report === undefined) side.note(facts, ageMs);
+      if (report === undefined) side.hear(facts, ageMs);
       else side.learn({ ...report, nodes: report.nodes.map((node) => ({ ...node, heardMs: node.heardMs + ageMs })) });
     }
   },
@@ -55,6 +59,12 @@ const calls = {
   stepDown: async (side: ClusterSide, reason: string): Promise<void> => side.stepDown(reason),
   halt: async (side: ClusterSide, reason: string): Promise<void> => side.halt(reason),
   remove: (side: ClusterSide, node: KnownNode): Promise<void> => side.remove(node),
+  hold: async (side: ClusterSide, _: null): Promise<void> => side.replica?.hold(),
+  drop: (side: ClusterSide, _: null): Promise<void> => side.drop(),
+  forget: async (side: ClusterSide, url: string): Promise<void> => side.forget(url),
+  stand: async (side: ClusterSide, standing: Standing): Promise<void> => {
+    side.standing = standing;
+  },
   list: ({ folder }: ClusterSide, path: string): Promise<readonly string[]> => folder.list(path),
   open: ({ folder }: ClusterSide, path: string): Promise<LentFile | null> => folder.open(path),
   read: (
@@ -76,7 +86,7 @@ export function tellView(port: MessagePort, side: ClusterSide): () => void {
     const { decidesHere, owner, removed } = side;
     const nodes = side.nodes();
     maySkip = side.member.isIdle;
-    tell({ picture: { owner, decidesHere, figures: side.figures(nodes), nodes, removed } });
+    tell({ picture: { owner, decidesHere, figures: side.figures(nodes), nodes, removed, replica: replicaOf(side) } });
   };
   port.on('message', ({ number, name, argument }: Asked) => {
     const answer = calls[name] as (side: ClusterSide, argument: unknown) => Promise<unknown>;
@@ -89,8 +99,13 @@ export function tellView(port: MessagePort, side: ClusterSide): () => void {
   tellPicture();
   return onTicks(tellMs, () => {
     if (maySkip && side.member.isIdle) maySkip = false;
-    else tellPicture();
+    else if (side.isHeld) tellPicture();
   });
+}
+
+function replicaOf({ replica, isHeld, isComplete }: ClusterSide): Picture['replica'] {
+  if (isHeld) return isComplete ? 'complete' : 'incomplete';
+  return replica?.isHeld === null ? 'unknown' : 'absent';
 }
 
 /** Until the thread has told something. */
@@ -99,6 +114,7 @@ const unknown: Picture = {
   decidesHere: false,
   nodes: [],
   removed: [],
+  replica: 'unknown',
   figures: { appends: { counts: [], sum: 0 }, claims: {}, skippedFrames: 0, logBytes: null, copies: 0 },
 };
 
@@ -107,7 +123,7 @@ interface Waiting {
   reject(error: Error): void;
 }
 
-export class ShardView implements ClusterView {
+export class ShardView implements ClusterView, KeptShard {
   readonly self: ClusterNode;
   readonly name: string;
   readonly folder: LentFolder = {
@@ -120,6 +136,8 @@ export class ShardView implements ClusterView {
   #picture = unknown;
   /** True from the moment on at which some broker has decided for the shard. */
   hasBegun = false;
+  /** The members that hold the shard, while this one does not. */
+  #holders = new ClusterNodes();
   /** When that was told, by the monotonic clock. */
   #toldMs = 0;
   readonly #listeners = new Set<() => void>();
@@ -141,12 +159,13 @@ export class ShardView implements ClusterView {
 
   #take(told: Told): void {
     if ('picture' in told) {
-      const { decidesHere, owner } = this.#picture;
+      const { decidesHere, owner, isHeld } = this;
       this.#picture = told.picture;
       this.#toldMs = performance.now();
       this.#passHeartbeats();
       this.hasBegun ||= this.facts().epoch > 0;
-      if (decidesHere === told.picture.decidesHere && owner?.url === told.picture.owner?.url) return;
+      if (isHeld !== this.isHeld) this.#holders = new ClusterNodes();
+      else if (decidesHere === this.decidesHere && owner?.url === this.owner?.url) return;
       for (const listener of this.#listeners) listener();
       return;
     }
@@ -176,6 +195,31 @@ export class ShardView implements ClusterView {
     return this.#picture.decidesHere;
   }
 
+  get replica(): Picture['replica'] {
+    return this.#picture.replica;
+  }
+
+  get isHeld(): boolean {
+    return this.replica !== 'absent';
+  }
+
+  hold(): void {
+    this.#tell('hold', null);
+  }
+
+  drop(): Promise<void> {
+    return this.#call('drop', null);
+  }
+
+  forget(url: string): void {
+    if (this.isHeld) this.#tell('forget', url);
+    else this.#holders.forget(url);
+  }
+
+  stand(standing: Standing): void {
+    this.#tell('stand', standing);
+  }
+
   watch(listener: () => void): void {
     this.#listeners.add(listener);
   }
@@ -185,6 +229,7 @@ export class ShardView implements ClusterView {
   }
 
   facts(): NodeFacts {
+    if (!this.isHeld) return { ...this.#unknownSelf(), problem: '' };
     return this.#picture.nodes[0] ?? this.#unknownSelf();
   }
 
@@ -208,6 +253,7 @@ export class ShardView implements ClusterView {
   }
 
   nodes(): readonly KnownNode[] {
+    if (!this.isHeld) return this.#holders.others(this.self.url);
     if (this.#picture.nodes.length === 0) return [this.#unknownSelf()];
     const nowMs = performance.now();
     return this.#picture.nodes.map((node, i) => {
@@ -221,8 +267,11 @@ export class ShardView implements ClusterView {
     return this.#picture.figures;
   }
 
-  hear(facts: NodeFacts): ClusterReport {
+  hear(facts: NodeFacts): void {
     this.#hear({ facts });
+  }
+
+  report(): ClusterReport {
     return { nodes: this.nodes(), removed: this.#picture.removed };
   }
 
@@ -232,6 +281,11 @@ export class ShardView implements ClusterView {
 
   #hear(heartbeat: Heartbeat): void {
     const { facts, report } = heartbeat;
+    if (!this.isHeld) {
+      this.hasBegun ||= facts.epoch > 0;
+      for (const { heardMs, ...node } of report?.nodes ?? [{ ...facts, heardMs: 0 }]) this.#holders.hear(node, heardMs);
+      return;
+    }
     const atMs = performance.now();
     this.#deferred.set(report === undefined ? facts.url : 'report', { ...heartbeat, atMs });
     const isRoutine = facts.isIdle === true && this.facts().isIdle === true && (report?.removed.length ?? 0) === 0;

@@ -45,15 +45,22 @@ export function folderOptions(
 }
 
 /**
+ * @param heldMax see `Standing`
  * @param shards number of shards among which the shard distributes new tenants; 1 = it has all of them itself
  * @param firstShard the lowest of them that gets any
  */
-export function shardOptions(config: BrokerConfig, shards: () => number, firstShard = (): number => 0): ShardOptions {
-  // A cluster member also holds the shards that others lead, so there each shard has a fixed share.
+export function shardOptions(
+  config: BrokerConfig,
+  heldMax: () => number,
+  shards = (): number => 1,
+  firstShard = (): number => 0,
+): ShardOptions {
+  // A cluster member also holds the shards that others lead, so there each shard has an equal share.
+  const limitBytes = stateLimitBytes(config);
   const isAlone = config.cluster.length === 0;
   return {
-    memory: new SystemMemory(stateLimitBytes(config) / (isAlone ? 1 : config.shards), isAlone),
-    stateShareBytes: stateLimitBytes(config) / config.shards,
+    memory: new SystemMemory(() => limitBytes / (isAlone ? 1 : heldMax()), isAlone),
+    stateShareBytes: limitBytes / config.shards,
     snapshotLogBytes: config.snapshotLogBytes,
     isQueenMode: config.compat === 'queen',
     entryBytesMax: config.maxEntryBytes,

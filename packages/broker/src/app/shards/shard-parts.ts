@@ -49,9 +49,12 @@ export class ShardParts {
   readonly #reserved: ReservedDisk;
   readonly #background: WorkerBackground;
   #cluster: ClusterSide | null = null;
+  /** See `Standing`. */
+  readonly heldMax = (): number => this.#cluster?.standing.heldMax ?? this.#setup.config.shards;
 
   constructor(setup: ShardSetup) {
     const { config, location, identity, timesUs, tier, scheduler, say } = setup;
+    const { heldMax } = this;
     this.#setup = setup;
     this.scheduler = scheduler;
     this.disk = new NodeDisk(location);
@@ -62,7 +65,12 @@ export class ShardParts {
     this.folder = new KeptFolder({
       ...folderOptions(config, config.cluster.length > 0),
       ...(identity && { identity }),
-      tier,
+      tier: tier && {
+        ...tier,
+        get localBytes() {
+          return Math.floor(config.tierLocalBytes / heldMax());
+        },
+      },
       disk: this.#reserved,
       scheduler,
       clock: this.#clock,

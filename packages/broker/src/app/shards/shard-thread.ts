@@ -146,11 +146,7 @@ async function serve(
   const store = member === null ? await parts.folder.open() : null;
   const siblings = siblingsThrough(order.siblingPort, config.shards);
   const host = { ...parts.host(member?.side ?? null), siblings, waitsGoOn: member !== null };
-  const shard = new Shard(
-    store,
-    host,
-    shardOptions(config, () => 1),
-  );
+  const shard = new Shard(store, host, shardOptions(config, parts.heldMax));
   // Before anything is awaited, because the shard may become the leader meanwhile.
   member?.begin(shard);
   const opened = member && firstOpening(member.side, shard);

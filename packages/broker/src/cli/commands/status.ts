@@ -153,7 +153,7 @@ function ofTenant(row: TenantRow): Concern[] {
 }
 
 /** One alert per member, however many shards report it. A removed member is expected to stop. */
-export function memberConcerns({ clusterId, members, shards = [] }: ClusterMembers): Concern[] {
+export function memberConcerns({ clusterId, members, shards = [], placement }: ClusterMembers): Concern[] {
   if (clusterId === null) return [];
   const rows = [...members, ...shards.flatMap((shard) => shard.members)];
   const problems = new Map<string, string>();
@@ -163,6 +163,10 @@ export function memberConcerns({ clusterId, members, shards = [] }: ClusterMembe
     else if (!local && isAlert(detail)) problems.set(nodeId, `reports ${detail}`);
   }
   for (const { nodeId, mayLead } of members) if (!mayLead) problems.delete(nodeId);
+  // The member may have been down for so long that it is not listed any more.
+  for (const { shard, to } of placement?.moves ?? []) {
+    for (const node of to) if (!problems.has(node)) problems.set(node, `has no complete copy of shard ${shard}`);
+  }
   return [...problems].map(([node, problem]) => ({
     concern: `cluster member ${node} ${problem}`,
     command: 'lanemq cluster status',

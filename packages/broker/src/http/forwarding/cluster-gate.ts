@@ -51,8 +51,12 @@ export class ClusterGate extends PeerGate implements Cluster {
       failures: peers,
     });
     // If a member that cannot reach some leader got a shard, that leader could not reach the shard either.
-    further?.avoid(() => this.heartbeats.members.failed);
+    further?.balanceBy({
+      avoided: () => this.heartbeats.members.failed,
+      leaders: () => this.owners.map(({ view, node }) => (view.isHeld ? view.owner : node)?.url),
+    });
     this.#member = new EphemeralMember(this.heartbeats, ephemeralHostOf(services));
+    if (further !== undefined) further.replicas.holdsQueues = (shard) => this.#member.holdsQueues(shard);
     this.ephemeral = new EphemeralGate(this.#member, this);
   }
 

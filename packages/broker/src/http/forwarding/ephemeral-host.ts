@@ -12,6 +12,7 @@ export function ephemeralHostOf(services: Services): EphemeralHost {
       const found = await services.router.call(shard, 'ephemeralDefinition', { tenant, queue, mayCreate: shard > 0 });
       return isRefused(found) ? null : found;
     },
+    shards: () => services.options.cluster?.further?.replicas.served,
     isHealthy: () => services.health().report.state === 'healthy',
     log: (level, text) => services.options.log({ level, text }),
     warnSeldom: (topic, text) => services.tellSeldom(topic, text),

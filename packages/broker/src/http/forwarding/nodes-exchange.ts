@@ -19,8 +19,12 @@ export class NodesExchange extends SmallBodyExchange {
   }
 
   protected received(body: Uint8Array): void {
+    if (!this.#view.decidesHere) {
+      this.refuse(ownerMoved);
+      return;
+    }
     // Only brokers with the token of the cluster get here.
-    if (this.#view.decidesHere) this.answerValue(200, this.#view.hear(parseJson(body) as NodeFacts));
-    else this.refuse(ownerMoved);
+    this.#view.hear(parseJson(body) as NodeFacts);
+    this.answerValue(200, this.#view.report());
   }
 }

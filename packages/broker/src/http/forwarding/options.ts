@@ -3,6 +3,8 @@
 import type { Peers } from '../../cluster/transport/peer/peers.ts';
 import type { TenantPlacements } from '../../core/mod.ts';
 import type { Caller, ClusterView } from '../../engine/mod.ts';
+import type { ReplicaKeeper } from '../../routing/replicas/keeper.ts';
+import type { ReplicaPlacer } from '../../routing/replicas/placer.ts';
 
 export interface ClusterOptions {
   /** The first shard. */
@@ -26,6 +28,8 @@ export interface FurtherShards {
   placementsAfter(name: string, epoch: number): TenantPlacements | undefined;
   /** The number of shards that all brokers have; 0 until these shards have started. */
   widthMax(): number;
-  /** Keeps the balancing of leaders from giving shards to the members with these URLs. */
-  avoid(urls: () => readonly string[]): void;
+  readonly replicas: Pick<ReplicaKeeper, 'served' | 'holdsQueues' | 'placement'>;
+  readonly placer: Pick<ReplicaPlacer, 'rebalance'>;
+  /** Tells the balancing what the heartbeats know: the URLs of the members that get no shard, and of each shard's leader. */
+  balanceBy(heard: { avoided(): readonly string[]; leaders(): (string | undefined)[] }): void;
 }

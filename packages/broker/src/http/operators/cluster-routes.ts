@@ -1,7 +1,7 @@
 /** /api/v1/raft/…: the brokers of a cluster, and who of them decides. */
 
 import { hostname } from 'node:os';
-import { type HandOverResult, idempotencyKeyHeader, type RemovedNode } from '@lanemq/protocol';
+import { type HandOverResult, idempotencyKeyHeader, type Placement, type RemovedNode } from '@lanemq/protocol';
 import * as v from 'valibot';
 import { clusterMembersJson, clusterStatusJson, type ShownCluster, tierJson } from '../../answers/mod.ts';
 import type { KnownNode, TierReport } from '../../engine/mod.ts';
@@ -18,11 +18,12 @@ import type { Services } from '../services.ts';
 
 function shownCluster({ cluster, engine, options }: Services): ShownCluster {
   if (cluster !== null) {
-    const shards = cluster.owners.map(({ named, shard }) => ({
-      leader: named?.node ?? null,
+    const shards = cluster.owners.map(({ named, node, shard, view }) => ({
+      // Without a replica, nothing else would show that the last leader is gone.
+      leader: (view.isHeld ? named : node)?.node ?? null,
       nodes: cluster.heartbeats.readiness[shard].members(),
     }));
-    return { name: cluster.options.view.name, shards };
+    return { name: cluster.options.view.name, shards, placement: cluster.options.further?.replicas.placement };
   }
   const { epoch, sequence, durableSequence } = engine.health();
   const { diskUsedRatio = 0, diskFull = 0 } = engine.metrics();
@@ -102,6 +103,11 @@ function handOverShard(exchange: Exchange, { view, node: owner, shard }: ShardOw
     exchange.fail('conflict', `${to} was removed: start it again first`);
     return;
   }
+  const held = target?.replicas?.held;
+  if (shard > 0 && held?.includes(shard) === false) {
+    exchange.fail('conflict', `${to} cannot lead: it does not hold shard ${shard}`);
+    return;
+  }
   const refused = view.nodes().find(({ node, replication }) => node === to && replication === 'refused');
   if (refused !== undefined) {
     exchange.fail('conflict', `${to} cannot lead: ${refused.problem}`);
@@ -131,6 +137,27 @@ export const handOver = withBody(handOverBody, { name: 'bad hand-over body' }, (
   else exchange.fail('not_found', `there is no shard ${shard}; the last one is ${cluster.owners.length - 1}`);
 });
 
+const badRebalance = 'the body must be an object, with true or false in `dryRun` and the name of a broker in `without`';
+const rebalanceFields = {
+  dryRun: v.optional(v.boolean(badRebalance), false),
+  without: v.optional(field.nonEmpty(badRebalance)),
+};
+const rebalanceBody = v.optional(field.object(rebalanceFields, { message: badRebalance }), {});
+
+/** POST /api/v1/raft/rebalance */
+export const rebalance = withBody(rebalanceBody, { name: 'bad rebalance body' }, (exchange, { dryRun, without }) => {
+  const { cluster } = exchange.services;
+  const run = async (): Promise<void> => {
+    const placement = await cluster?.options.further?.placer.rebalance(dryRun, without);
+    if (isRefused(placement)) exchange.refuse(placement);
+    else exchange.answerValue(200, placement ?? ({ version: 0, moves: [] } satisfies Placement));
+  };
+  if (cluster === null) exchange.fail('conflict', alone);
+  else if (without !== undefined && nodeNamed(exchange, without) === null) return;
+  else if (dryRun) void run();
+  else whenNoted(exchange, () => void run());
+});
+
 /** Tells the broker that decides, for each shard. The first shard comes last: this broker decides there, and answers. */
 async function removeFromAll({ cluster, router }: Services, node: KnownNode): Promise<void> {
   await Promise.all(router.owners.slice(1).map(({ shard }) => router.call(shard, 'remove', node).then(orThrow)));
@@ -148,14 +175,16 @@ export function removeMember(call: Call): void {
   const [name] = call.names;
   const node = nodeNamed(exchange, name);
   if (node === null) return;
-  whenNoted(exchange, () => {
-    removeFromAll(exchange.services, node).then(
-      () =>
-        exchange.answerValue(200, {
-          removed: name,
-          leaderId: cluster.owners[0].node?.node ?? null,
-        } satisfies RemovedNode),
-      (error: Error) => exchange.fail('outcome_unknown', error.message),
-    );
-  });
+  const remove = async (): Promise<void> => {
+    // First, because this broker may be the one that is removed, and only the leader can place replicas.
+    const placement = await cluster.options.further?.placer.rebalance(false, name);
+    if (isRefused(placement)) {
+      exchange.refuse(placement);
+      return;
+    }
+    await removeFromAll(exchange.services, node);
+    const leaderId = cluster.owners[0].node?.node ?? null;
+    exchange.answerValue(200, { removed: name, leaderId, ...(placement && { placement }) } satisfies RemovedNode);
+  };
+  whenNoted(exchange, () => void remove().catch((error: Error) => exchange.fail('outcome_unknown', error.message)));
 }

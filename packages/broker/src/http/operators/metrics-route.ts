@@ -50,15 +50,11 @@ function tlsValues({ options: { tls } }: Services): Partial<Record<keyof typeof 
 
 type ClusterValues = Partial<Record<keyof typeof clusterMetrics, number>>;
 
-/** Figures of one shard. */
-function clusterValues(owner: ShardOwner, others: readonly NumberedReport[]): ClusterValues {
-  const { counters, held, running, shard, view } = owner;
-  const threads = others.flatMap(({ figures }) => figures?.forwarding?.[shard] ?? []);
+function replicaValues(view: ShardOwner['view']): ClusterValues {
   const nodes = view.nodes();
   const [self] = nodes;
   const { copies, logBytes, skippedFrames } = view.figures();
   return {
-    clusterDecides: view.decidesHere ? 1 : 0,
     clusterEpoch: self.epoch,
     clusterNodes: nodes.filter(isReachable).length,
     clusterApplied: self.applied,
@@ -66,6 +62,16 @@ function clusterValues(owner: ShardOwner, others: readonly NumberedReport[]): Cl
     clusterCopies: copies,
     ...(logBytes === null ? {} : { clusterStreamBytes: logBytes }),
     clusterSkippedFrames: skippedFrames,
+  };
+}
+
+/** Figures of one shard. */
+function clusterValues(owner: ShardOwner, others: readonly NumberedReport[]): ClusterValues {
+  const { counters, held, running, shard, view } = owner;
+  const threads = others.flatMap(({ figures }) => figures?.forwarding?.[shard] ?? []);
+  return {
+    clusterDecides: view.decidesHere ? 1 : 0,
+    ...(view.isHeld && replicaValues(view)),
     clusterHeldRequests: threads.reduce((sum, thread) => sum + thread.held, held.size),
     clusterForwarding: threads.reduce((sum, thread) => sum + thread.running, running.size),
     clusterRepeated: counters.repeated,

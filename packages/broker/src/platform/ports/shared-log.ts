@@ -48,6 +48,8 @@ export interface SharedLog {
   ends(): Promise<SharedLogEnds>;
   /** Removes the frames before a place, at most all. The next frame gets the place that it would have got. */
   trim(before: number): Promise<void>;
+  /** Of a log that has no connection until this is called, and again after `close`. */
+  connect?(): void;
   /** Ends the connection. */
   close(): Promise<void>;
 }

@@ -76,14 +76,18 @@ const heap: SharedHeap = { liveBytes: Number.POSITIVE_INFINITY, verifiedBytes: 0
 export class SystemMemory implements Memory {
   readonly heap = heap;
   readonly heapLimitBytes = oldSpaceBytes();
-  readonly stateLimitBytes: number;
+  readonly #limitBytes: () => number;
   readonly #isShared: boolean;
   #reported = 0n;
 
   /** @param isShared false: the limit is for this shard alone */
-  constructor(stateLimitBytes: number, isShared: boolean) {
-    this.stateLimitBytes = stateLimitBytes;
+  constructor(stateLimitBytes: () => number, isShared: boolean) {
+    this.#limitBytes = stateLimitBytes;
     this.#isShared = isShared;
+  }
+
+  get stateLimitBytes(): number {
+    return this.#limitBytes();
   }
 
   heapBytes(): number {

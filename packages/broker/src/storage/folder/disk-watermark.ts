@@ -86,6 +86,8 @@ export class DiskWatermark {
 
   /** Looks at the disk now, and then twice a second until `stop`. */
   async start(): Promise<void> {
+    this.#isStopped = false;
+    this.#logTail = null;
     await this.#look();
     this.#later();
   }

@@ -56,7 +56,8 @@ export class FolderTier implements TierStore {
   /** Of the files that never change, by path. */
   #sizes = new Map<string, number>();
 
-  constructor({ objects, ...options }: TierParts, host: TierHost) {
+  constructor(options: TierParts, host: TierHost) {
+    const { objects } = options;
     const { scheduler, random, state, say: log } = host;
     this.options = options;
     this.#host = host;

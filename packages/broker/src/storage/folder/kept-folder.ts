@@ -86,6 +86,20 @@ export class KeptFolder {
     return store;
   }
 
+  /**
+   * Lets `erase` empty the folder, and releases it. The next `open` accepts whatever it finds there. The store must be closed or
+   * abandoned.
+   */
+  async discard(erase: () => Promise<void>): Promise<void> {
+    await this.#watermark.stop();
+    this.#store = null;
+    this.#mark = null;
+    this.#tail = 0;
+    this.#lock ??= await this.#parts.disk.lock();
+    await erase();
+    await this.#release();
+  }
+
   /** Releases the folder for other brokers. The store must be closed or abandoned. */
   async close(): Promise<void> {
     await this.#watermark.stop();

@@ -90,7 +90,12 @@ it('retries a missed hand-over with exponential backoff, which a success resets'
   const attempts: number[] = [];
   let second = 0;
   views[1].handOver = async () => ({ from: 'a', to: attempts.push(second) === 6 ? 'b' : 'a', tookMs: 0 });
-  const stop = keepBalance({ views, unreachable: () => [], log: () => undefined });
+  const stop = keepBalance({
+    views,
+    unreachable: () => [],
+    leaders: () => views.map(({ owner }) => owner?.url),
+    log: () => undefined,
+  });
   while (++second <= 250) {
     mock.timers.tick(1000);
     await setImmediate();

@@ -59,6 +59,7 @@ const bodies: Readonly<Record<string, (ids: Ids) => object>> = {
   }),
   'POST /api/v1/tokens': () => ({ grants: ['read:orders'] }),
   'POST /api/v1/raft/hand-over': () => ({}),
+  'POST /api/v1/raft/rebalance': () => ({}),
   'POST /api/v1/configure': () => ({ queue: 'orders', options: { leaseTime: 7 } }),
   'POST /api/v1/consumer-groups/positions': () => ({ ...group, entries: [entry] }),
   'POST /api/v1/consumer-groups/*/subscription': () => ({ subscriptionTimestamp: '2020-01-01T00:00:00Z' }),

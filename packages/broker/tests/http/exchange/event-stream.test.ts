@@ -50,7 +50,13 @@ describe('a stream of events', () => {
     const owner = brokerAt('a', server.port);
     // The parts of a view that passing on needs; the brokers hear nothing else of each other here.
     const viewOf = (self: ClusterNode): ClusterView => {
-      const hears = { nodes: () => [], hear: () => ({ nodes: [], removed: [] }), learn: () => undefined };
+      const hears = {
+        nodes: () => [],
+        isHeld: true,
+        hear: () => undefined,
+        report: () => ({ nodes: [], removed: [] }),
+        learn: () => undefined,
+      };
       const view = {
         self,
         owner,
