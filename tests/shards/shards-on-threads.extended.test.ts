@@ -114,7 +114,7 @@ describe('a broker with several shards', () => {
       // A shard that is lost must not come back empty.
       await rename(join(folder, 'shards/2'), join(folder, 'elsewhere'));
       const lost = await BrokerProcess.prepare({ args: [...args, '--shards', '3'], dataFolder: folder });
-      assert.match((await lost.launchToExit()).output, /shards\/2 holds no log, but should hold 1 tenant/);
+      assert.match((await lost.launchToExit()).output, /lacks shard 2: restore a backup/);
     } finally {
       await rm(folder, { recursive: true, force: true });
     }

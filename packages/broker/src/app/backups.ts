@@ -15,7 +15,7 @@ export function backUp(order: backups.BackupOrder, watcher: CopyWatcher): Promis
 }
 
 export function restoreBackup(
-  from: string,
+  from: readonly string[],
   dataFolder: string,
   watcher: CopyWatcher,
   options: backups.RestoreOptions = {},

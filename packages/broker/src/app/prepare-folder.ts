@@ -4,7 +4,7 @@ import type { BrokerConfig } from '../platform/config/mod.ts';
 import { NodeDisk } from '../platform/system/node-disk.ts';
 import { manifestName } from '../storage/backup/backup-manifest.ts';
 import { canRejoinCluster, leaveCluster } from '../storage/backup/fork-history.ts';
-import { holdsLog, refuseFewerShards } from '../storage/backup/shard-folders.ts';
+import { holdsLog, refuseFewerShards, refuseMissingShards } from '../storage/backup/shard-folders.ts';
 import { strangerAmong } from '../storage/backup/verify.ts';
 import type { Say } from '../storage/folder/snapshots.ts';
 import { needsMigration } from '../storage/segments/legacy-layout.ts';
@@ -20,6 +20,8 @@ export async function prepareFolder(location: string, config: BrokerConfig, say:
   await disk.makeFolder('');
   await refuseForeignFolder(disk);
   await refuseFewerShards(disk, config.shards);
+  // A new first shard would take the tenants of the others for deleted. A first shard with a log is checked when it is open.
+  if (config.cluster.length === 0 && !(await holdsLog(disk))) await refuseMissingShards(location);
   await refuseWrongKey(location, config, say);
   if (config.cluster.length > 0) return;
   if (config.leaveCluster === 'refused' && (await canRejoinCluster(location))) throw new MemberServedAlone(location);

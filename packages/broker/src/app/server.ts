@@ -6,7 +6,7 @@ import { requireNode, version } from '../platform/config/version.ts';
 import type { SharedLog } from '../platform/ports/mod.ts';
 import { SystemRandom } from '../platform/system/system-random.ts';
 import { SystemScheduler } from '../platform/system/system-scheduler.ts';
-import { refuseTenantsElsewhere } from '../storage/backup/shard-folders.ts';
+import { refuseMissingShards, refuseTenantsElsewhere } from '../storage/backup/shard-folders.ts';
 import type { Say } from '../storage/folder/snapshots.ts';
 import { openAuthentication } from './authentication.ts';
 import { FurtherShards, firstShardOf } from './cluster/further-shards.ts';
@@ -105,7 +105,10 @@ async function openStorage(start: Start, openSharedLog: OpenSharedLog): Promise<
     const cluster = shared && (await parts.join(shared, null));
     // A member of a cluster opens the directory by itself, and follows.
     const store = cluster === null ? await parts.folder.open() : null;
-    if (store !== null) refuseTenantsElsewhere(store.state.tenants, config.shards);
+    if (store !== null) {
+      refuseTenantsElsewhere(store.state.tenants, config.shards);
+      await refuseMissingShards(location, store.state);
+    }
     await rememberKey(parts.disk, config, say);
     const authentication = await openAuthentication(config, location, log);
     const openConnections = threadsListen(config) ? options.openConnections : null;

@@ -1,6 +1,6 @@
 /** `lanemq backup` copies a data folder; `lanemq restore` makes a data folder of a copy. */
 
-import { sizeText } from '../platform/config/mod.ts';
+import { refusalText, sizeText } from '../platform/config/mod.ts';
 import type { BackupOrder, RestoreOptions } from '../storage/backup/backup.ts';
 import { BackupError } from '../storage/backup/backup-manifest.ts';
 import type { CopyFacts, CopyWatcher } from '../storage/backup/folder-copy.ts';
@@ -10,7 +10,7 @@ import { type ExitCode, exitCode, failureText, type Terminal } from './terminal.
 
 export type BackUp = (order: BackupOrder, watcher: CopyWatcher, tierUrl?: string) => Promise<CopyFacts>;
 export type RestoreBackup = (
-  from: string,
+  from: readonly string[],
   dataFolder: string,
   watcher: CopyWatcher,
   options?: RestoreOptions,
@@ -30,8 +30,19 @@ export const backupFlags: readonly FlagFacts[] = [
 ];
 
 export const restoreFlags: readonly FlagFacts[] = [
-  { flag: '--from', value: 'folder', required: true, meaning: 'Backup to restore. It is not modified.' },
+  {
+    flag: '--from',
+    value: 'folder',
+    required: true,
+    repeats: true,
+    meaning: 'Backup to restore. It is not modified. Repeat it for the members of a cluster.',
+  },
   { flag: '--data', value: 'folder', required: true, meaning: 'Data directory to create: a new or empty directory.' },
+  {
+    flag: '--only-shards',
+    value: 'numbers',
+    meaning: 'Restore only these shards, such as 0,1,2, and the others on other machines.',
+  },
   {
     flag: '--take-over',
     meaning: 'Let the restored broker delete the objects in the bucket. The original must never run again.',
@@ -103,6 +114,10 @@ export async function backup(args: readonly string[], terminal: Terminal, backUp
     const shared = facts.sharedBytes === 0 ? '' : `, ${sizeText(facts.sharedBytes)} of it shared with ${since}`;
     terminal.out(`${target} holds ${reach(facts)}`);
     terminal.out(`${facts.files} files, ${sizeText(facts.bytes)}${shared}`);
+    if (facts.missingShards !== undefined)
+      terminal.out(
+        `${target} lacks shards: ${facts.missingShards.join(', ')}. A restore also needs the backups of other members`,
+      );
   });
 }
 
@@ -115,8 +130,12 @@ export async function restore(
   const flags = readFlags(args, restoreFlags);
   if (!flags.ok) return usage('restore', flags.errors, terminal);
   const { '--from': from = '', '--data': dataFolder = '' } = Object.fromEntries(flags.values);
+  const only = flags.values.get('--only-shards');
+  if (only !== undefined && !/^\d+(,\d+)*$/.test(only))
+    return usage('restore', [refusalText('--only-shards', only, 'numbers such as 0,1,2')], terminal);
   return watched('restore', `${dataFolder} is unchanged`, terminal, async (watcher) => {
-    const facts = await restoreBackup(from, dataFolder, watcher, {
+    const facts = await restoreBackup(from.split('\n'), dataFolder, watcher, {
+      onlyShards: only?.split(',').map(Number),
       takesOver: flags.values.has('--take-over'),
       tokensFrom: flags.values.get('--tokens-from'),
       keepsTokens: flags.values.has('--keep-tokens'),
@@ -126,6 +145,11 @@ export async function restore(
     else {
       terminal.out(`${dataFolder} holds ${reach(facts)}, and needs ${facts.objects} objects in the bucket`);
       terminal.out(`If the backup is older than --tier-keep-ms, check that they exist: lanemq verify ${data}`);
+    }
+    if (facts.missingShards !== undefined) {
+      terminal.out(`Shards to restore on other machines: ${facts.missingShards.join(', ')}`);
+      terminal.out('Then run lanemq cluster create --data on each machine, last on the one with shard 0');
+      return;
     }
     terminal.out(`Start a broker on it, adding the old broker's other flags: lanemq serve ${data}`);
     terminal.out(

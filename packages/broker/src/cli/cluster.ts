@@ -97,9 +97,15 @@ async function create({ args, environment, terminal, tools }: Invocation): Promi
     monitors: addressesOf(given, '--monitor', /^https?:\/\/[^\s/@]+\/?$/i, 'http://n1:8222'),
     isSyncAssumed: given.has('--assume-sync'),
   };
-  const { bytesMax, isNew, replicas, streams }: CreatedCluster = await tools.createCluster(order, (text) =>
+  const { bytesMax, isNew, replicas, seeded, streams }: CreatedCluster = await tools.createCluster(order, (text) =>
     terminal.err(text),
   );
+  if (seeded !== undefined) {
+    terminal.out(
+      `seeded shards: ${seeded.join(', ')}. Run this command on the other machines, last on the one with shard 0`,
+    );
+    return exitCode.done;
+  }
   if (streams.length === 0) {
     terminal.out(
       `the cluster ${order.name} already exists, with up to ${sizeText(bytesMax)} on ${replicas} servers: nothing was changed`,

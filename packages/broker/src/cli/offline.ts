@@ -18,7 +18,10 @@ export interface FolderReport {
 }
 
 export type InspectFolder = (folder: string) => Promise<WithShards<LogReport>>;
-export type VerifyFolder = (folder: string, tierUrl?: string) => Promise<WithShards<FolderReport>>;
+export type VerifyFolder = (
+  folder: string,
+  tierUrl?: string,
+) => Promise<WithShards<FolderReport> & { readonly missingShards?: readonly number[] }>;
 
 export const inspectFlags: readonly FlagFacts[] = [
   { flag: '--data', value: 'folder', required: true, meaning: 'Data directory. Its broker may be running.' },
@@ -127,7 +130,7 @@ export async function verify(
 ): Promise<ExitCode> {
   const flags = readFlags(args, verifyFlags);
   if (!flags.ok) return usage('verify', flags.errors, terminal);
-  let report: WithShards<FolderReport>;
+  let report: Awaited<ReturnType<VerifyFolder>>;
   try {
     report = await verifyFolder(flags.values.get('--data') ?? '', flags.values.get('--tier-url'));
   } catch (error) {
@@ -147,6 +150,9 @@ export async function verify(
     found += wrong.length;
   }
   if (found > 0) terminal.out('`lanemq repair --data FOLDER` shows what can be salvaged');
-  terminal.out(found === 0 ? 'nothing is wrong' : `problems found: ${found}`);
+  const { missingShards } = report;
+  if (missingShards !== undefined) terminal.out(`missing shards: ${missingShards.join(', ')}`);
+  const sound = missingShards === undefined ? 'nothing is wrong' : 'the other shards are intact';
+  terminal.out(found === 0 ? sound : `problems found: ${found}`);
   return found === 0 ? exitCode.done : exitCode.failed;
 }

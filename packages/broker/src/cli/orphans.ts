@@ -56,39 +56,44 @@ export const orphansCommand: Command = {
       );
     }
     return watched('orphans', 'run it again to continue', terminal, (watcher) =>
-      tools.withOrphans({ folder, tierUrl, abandoned }, async ({ objects, others, undecided }, store) => {
-        let total = 0;
-        let refused = 0;
-        for (const [key, bytes] of objects) {
-          watcher.signal.throwIfAborted();
-          watcher.status(`deleting ${key}`);
-          try {
-            if (!isDryRun) await store.delete(key);
-          } catch (error) {
-            if ((error as { fault?: unknown }).fault !== 'refused') throw error;
-            watcher.warn((error as Error).message);
-            refused++;
-            continue;
+      tools.withOrphans(
+        { folder, tierUrl, abandoned },
+        async ({ objects, others, undecided, skippedShards }, store) => {
+          let total = 0;
+          let refused = 0;
+          for (const [key, bytes] of objects) {
+            watcher.signal.throwIfAborted();
+            watcher.status(`deleting ${key}`);
+            try {
+              if (!isDryRun) await store.delete(key);
+            } catch (error) {
+              if ((error as { fault?: unknown }).fault !== 'refused') throw error;
+              watcher.warn((error as Error).message);
+              refused++;
+              continue;
+            }
+            terminal.out(`${key}  ${sizeText(bytes)}`);
+            total += bytes;
           }
-          terminal.out(`${key}  ${sizeText(bytes)}`);
-          total += bytes;
-        }
-        terminal.out(
-          `${isDryRun ? 'would delete' : 'deleted'} ${counted(objects.size - refused, 'object')}, ${sizeText(total)}`,
-        );
-        for (const [history, { size }] of others) {
           terminal.out(
-            `kept ${counted(size, 'object')} of the history ${history}, which another data directory may need`,
+            `${isDryRun ? 'would delete' : 'deleted'} ${counted(objects.size - refused, 'object')}, ${sizeText(total)}`,
           );
-        }
-        if (undecided.size > 0) {
-          terminal.out(
-            `kept ${counted(undecided.size, 'unknown object')} of its own history, which may be in use: ` +
-              'they count once the broker has been restarted after their upload, and has run for 15 minutes',
-          );
-        }
-        if (refused > 0) throw new BackupError(`the bucket refused to delete ${counted(refused, 'object')}`);
-      }),
+          for (const [history, { size }] of others) {
+            terminal.out(
+              `kept ${counted(size, 'object')} of the history ${history}, which another data directory may need`,
+            );
+          }
+          if (undecided.size > 0) {
+            terminal.out(
+              `kept ${counted(undecided.size, 'unknown object')} of its own history, which may be in use: ` +
+                'they count once the broker has been restarted after their upload, and has run for 15 minutes',
+            );
+          }
+          if (skippedShards.length > 0)
+            terminal.out(`skipped shards: ${skippedShards.join(', ')}. Run the command on members that hold them`);
+          if (refused > 0) throw new BackupError(`the bucket refused to delete ${counted(refused, 'object')}`);
+        },
+      ),
     );
   },
 };

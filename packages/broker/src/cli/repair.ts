@@ -37,9 +37,11 @@ function* shardLines({ damage, corrected, droppedTail, lost, notes }: ShardRepai
 }
 
 function* reportLines(
-  { shards, isClusterMember, hasUncheckedObjects }: RepairReport,
+  { shards, isClusterMember, missingShards, hasUncheckedObjects }: RepairReport,
   target: string | undefined,
 ): Generator<string> {
+  if (missingShards !== undefined)
+    yield `Missing shards, which a repair cannot bring back: ${missingShards.join(', ')}`;
   if (shards.length === 0) {
     yield 'Nothing is damaged, and nothing was written.';
     if (hasUncheckedObjects) yield 'The objects in the bucket were not checked: add --tier-url.';
@@ -52,9 +54,13 @@ function* reportLines(
   if (isClusterMember) {
     yield 'A repaired directory cannot rejoin its cluster. If another member is healthy, start this broker on an empty directory instead: it copies from that member and loses nothing.';
   }
+  const next =
+    missingShards === undefined
+      ? `Start the broker with --data ${target}, then take a backup.`
+      : 'Back it up, and restore that backup together with those of the other members.';
   yield target === undefined
     ? 'Dry run: nothing was written. Add --to NEW_DIRECTORY to write the repaired directory.'
-    : `${target} is repaired and verified; the original is unchanged. Start the broker with --data ${target}, then take a backup.`;
+    : `${target} is repaired and verified; the original is unchanged. ${next}`;
 }
 
 export const repairCommand: Command = {

@@ -35,10 +35,19 @@ export function historyContinuing(
   bytes: Uint8Array,
   plain: Hasher,
 ): number | null {
+  const continued = continuedEnd(bytes, plain);
+  return continued?.sequence === end.sequence && continued.digest === end.digest ? continued.history : null;
+}
+
+/** The end of a log for which `continueHistory` made a first frame; null for any other frame. */
+export function continuedEnd(
+  bytes: Uint8Array,
+  plain: Hasher,
+): (Pick<History, 'sequence' | 'digest'> & { readonly history: number }) | null {
   const frame = decodeFrame(bytes, plain);
   if (frame.kind !== frameKind.history) return null;
   const { genesis, sequence, digest } = decodeFacts<History>(frame);
-  return genesis === null && sequence === end.sequence && digest === end.digest ? frame.history : null;
+  return genesis === null ? { sequence, digest, history: frame.history } : null;
 }
 
 function drawHistory(random: Random): number {

@@ -253,7 +253,7 @@ describe('lanemq backup and lanemq restore', () => {
     });
     const restored = await called(['restore', '--from', 't', '--data', 'n'], {
       restoreBackup: async (from, dataFolder) => {
-        assert.deepEqual([from, dataFolder], ['t', 'n']);
+        assert.deepEqual([from, dataFolder], [['t'], 'n']);
         return facts;
       },
     });

@@ -1,7 +1,7 @@
 /** Begins a cluster: makes the logs that its brokers share, one for each shard. */
 
 import { resolve } from 'node:path';
-import { beginHistory, continueHistory, historyContinuing } from '../../cluster/history.ts';
+import { beginHistory, continuedEnd, continueHistory, historyContinuing } from '../../cluster/history.ts';
 import {
   createStreams,
   findStreams,
@@ -11,13 +11,20 @@ import {
   streamName,
 } from '../../cluster/nats/mod.ts';
 import { createHasher, type Hasher } from '../../codec/mod.ts';
-import { inventoryOf, missingPlacements, nextPlacement, type PlacementInventory } from '../../core/mod.ts';
+import { inventoryOf, type PlacementInventory } from '../../core/mod.ts';
 import type { NatsConfig } from '../../platform/config/mod.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
 import { SystemClock } from '../../platform/system/system-clock.ts';
 import { SystemRandom } from '../../platform/system/system-random.ts';
-import { appendOffline, leaveCluster } from '../../storage/backup/fork-history.ts';
-import { listShards, refuseFewerShards, shardLocation } from '../../storage/backup/shard-folders.ts';
+import { leaveCluster, markDisagreements } from '../../storage/backup/fork-history.ts';
+import {
+  listShards,
+  MissingShards,
+  missingShards,
+  refuseFewerShards,
+  shardLocation,
+  shardsText,
+} from '../../storage/backup/shard-folders.ts';
 import { readMembership, writeMembership } from '../../storage/folder/membership.ts';
 import { StateReplay } from '../../storage/folder/state-replay.ts';
 import { verifyLog } from '../../storage/offline.ts';
@@ -44,6 +51,8 @@ export interface ClusterOrder {
 export interface CreatedCluster {
   /** Streams that were made, in the order of their shards; none if the cluster was complete. */
   readonly streams: readonly string[];
+  /** Set when the data directory lacks the first shard: the shards that were seeded. The cluster is not complete yet. */
+  readonly seeded?: readonly number[];
   /** False: the cluster already existed. */
   readonly isNew: boolean;
   /** Size at which the smallest of the streams takes no more, in bytes. */
@@ -83,9 +92,10 @@ export async function createCluster(order: ClusterOrder, log: (text: string) => 
     );
   }
   if (dataFolder !== null) {
+    const missing = await missingShards(resolve(dataFolder));
     // The replica of a lost cluster may lack its last entries. While that cluster exists, the command fails and changes nothing.
-    if (isNew) await leaveCluster(resolve(dataFolder));
-    return continueFolder(order, dataFolder, isNew, plain, log);
+    if (isNew && missing.length === 0) await leaveCluster(resolve(dataFolder));
+    return continueFolder(order, dataFolder, { isNew, missing }, plain, log);
   }
   const wanted = numbers.filter((shard) => isNew || found[shard] === null);
   if (!isNew && wanted.length === 0) return { isNew, streams: [], bytesMax: first.bytesMax, replicas: first.replicas };
@@ -93,60 +103,80 @@ export async function createCluster(order: ClusterOrder, log: (text: string) => 
   return { isNew, ...(await makeStreams(order, wanted, new Map([[0, begun]]), log)) };
 }
 
-/** Begins the logs where those of a data folder end. The folder's broker is then the first of the cluster, and the others copy it. */
+/**
+ * Begins the logs where those of a data folder end. The folder's broker then leads them first, and the others copy it.
+ *
+ * Directories from `restore --only-shards` each seed their own shards. The first shard comes last: no broker runs another shard
+ * before it, so none can begin an empty log for a shard that is yet to be seeded.
+ */
 async function continueFolder(
   order: ClusterOrder,
   location: string,
-  isNew: boolean,
+  { isNew, missing }: { readonly isNew: boolean; readonly missing: readonly number[] },
   plain: Hasher,
   log: (text: string) => void,
 ): Promise<CreatedCluster> {
   const disk = new NodeDisk(resolve(location));
   const lock = await disk.lock();
   try {
-    const found = await listShards(disk);
-    const shards = order.shards ?? found.length;
+    const hasFirst = !missing.includes(0);
+    const held = (await listShards(disk)).slice(hasFirst ? 0 : 1);
+    const diskOf = (shard: number): NodeDisk => new NodeDisk(shardLocation(disk.location, shard));
+    // A member's replicas may be older than those of another member.
+    if (missing.length > 0 && (await hasJoined(held.map(diskOf)))) throw new MissingShards(disk.location, missing);
+    if (!hasFirst && order.shards === null)
+      throw new NoFolder(`${disk.location} lacks shard 0, so give the number of all shards with --shards`);
+    const least = Math.max(...held, ...missing) + 1;
+    const shards = order.shards ?? least;
     await refuseFewerShards(disk, shards);
-    const disks = found.map((shard) => new NodeDisk(shardLocation(disk.location, shard)));
-    if (found.some((shard, i) => shard !== i))
-      throw new NoFolder(`${disk.location} lacks a shard: it has ${found.join(', ')}`);
-    const logs: ContinuedLog[] = [];
-    for (const own of disks) logs.push(await continueLog(own, plain, log));
-    // A standalone broker does this before it serves. The brokers of a cluster route from their first moment.
-    const missing = missingPlacements(logs.map(({ inventory }) => inventory));
-    if (isNew && missing.length > 0) {
-      await appendOffline(disks[0], (write, state) => {
-        for (const record of missing) write.placement(nextPlacement(state, record));
-      });
-      logs[0] = await continueLog(disks[0], plain, log);
-    }
+    if (shards < least)
+      throw new NoFolder(`the cluster of ${disk.location} has ${least} shards: give --shards ${least} or more`);
+    const logs = new Map<number, ContinuedLog>();
+    for (const shard of held) logs.set(shard, await continueLog(diskOf(shard), plain, log));
+    const inventories = new Map([...logs].map(([shard, { inventory }]) => [shard, inventory]));
+    if (isNew && missing.length === 0 && (await markDisagreements(diskOf(0), inventories)))
+      logs.set(0, await continueLog(diskOf(0), plain, log));
     const numbers = Array.from({ length: shards }, (_, shard) => shard);
     const names = numbers.map((shard) => streamName(order.name, shard));
     const link = linkOf(order, log);
     const streams = await findStreams(link, names).catch(noStream);
-    // An interrupted run has written some of the first frames. Their histories stay.
+    // An interrupted run, or the run on another machine, has written some of the first frames. Their histories stay.
     for (const [shard, stream] of streams.entries()) {
       if (stream === null || stream.frames === 0) continue;
-      const frame =
-        stream.frames === 1 && shard < logs.length ? await readFirstFrame(link, names[shard]).catch(noStream) : null;
-      const history = frame && historyContinuing(logs[shard].end, frame, plain);
-      const known = history === null ? null : await readMembership(disks[shard]);
-      if (history === null || (known !== null && known.isForked !== true && known.history !== history)) {
+      const frame = stream.frames === 1 ? await readFirstFrame(link, names[shard]).catch(noStream) : null;
+      const own = logs.get(shard);
+      const isElsewhere = own === undefined && (!hasFirst || missing.includes(shard));
+      if (isElsewhere && frame !== null && continuedEnd(frame, plain) !== null) continue;
+      const history = own && frame ? historyContinuing(own.end, frame, plain) : null;
+      const known = history === null ? null : await readMembership(diskOf(shard));
+      if (!own || history === null || (known !== null && known.isForked !== true && known.history !== history)) {
         throw new NoStream(
           `the stream ${names[shard]} exists and holds ${stream.frames} frames: another cluster has this name, or this one already exists`,
         );
       }
-      logs[shard] = { ...logs[shard], ...continueHistory(logs[shard].end, new SystemRandom(), plain, history) };
+      logs.set(shard, { ...own, ...continueHistory(own.end, new SystemRandom(), plain, history) });
     }
-    const begun = new Map(logs.map(({ frame }, shard) => [shard, frame]));
     const empty = numbers.filter((shard) => (streams[shard]?.frames ?? 0) === 0);
+    const unseeded = missing.filter((shard) => empty.includes(shard));
+    if (hasFirst && unseeded.length > 0) {
+      throw new NoFolder(
+        `${disk.location} lacks ${shardsText(unseeded)}: first run this command on each machine that has restored other shards`,
+      );
+    }
+    const begun = new Map([...logs].map(([shard, { frame }]) => [shard, frame]));
     const streamBytes = streams.find((stream) => stream !== null && stream.frames > 0)?.bytesMax ?? order.streamBytes;
     const { bytesMax, replicas } = await makeStreams({ ...order, streamBytes }, empty, begun, log);
-    for (const [shard, { membership }] of logs.entries()) await writeMembership(disks[shard], membership);
-    return { isNew: true, streams: names, bytesMax, replicas };
+    for (const [shard, { membership }] of logs) await writeMembership(diskOf(shard), membership);
+    return { isNew: true, streams: names, bytesMax, replicas, ...(!hasFirst && { seeded: held }) };
   } finally {
     await lock.release();
   }
+}
+
+/** False for directories that at most this command has made members. */
+async function hasJoined(disks: readonly NodeDisk[]): Promise<boolean> {
+  const memberships = await Promise.all(disks.map(readMembership));
+  return memberships.some((each) => each !== null && (each.genesis !== null || each.mark.epoch > 0));
 }
 
 type ContinuedLog = ReturnType<typeof continueHistory> & {

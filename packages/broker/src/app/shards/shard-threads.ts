@@ -4,14 +4,12 @@
  */
 
 import { MessageChannel, type MessagePort, type Worker } from 'node:worker_threads';
-import { counted } from '@lanemq/protocol';
 import { startThread } from '../../cluster/transport/thread/start-thread.ts';
 import type { BrokerIdentity } from '../../core/mod.ts';
 import type { Siblings } from '../../engine/mod.ts';
 import type { BrokerConfig, LogLine } from '../../platform/config/mod.ts';
 import { shardsByThread, threadLimits } from '../../platform/config/mod.ts';
-import { NodeDisk } from '../../platform/system/node-disk.ts';
-import { holdsLog, shardLocation } from '../../storage/backup/shard-folders.ts';
+import { shardLocation } from '../../storage/backup/shard-folders.ts';
 import type { ShardCommand, ShardNews, ShardOrder, ThreadOrder } from './shard-thread.ts';
 import { serveSiblings } from './sibling-port.ts';
 
@@ -62,9 +60,6 @@ export class ShardThreads {
 
   /** Starts the threads. Resolves when all of them serve; in a cluster, when they follow or decide. */
   async start(first: FirstShard): Promise<void> {
-    const isAlone = this.#order.config.cluster.length === 0;
-    // A member of a cluster copies what it lacks.
-    if (isAlone) for (const { shard } of this.#shards) await refuseLostLog(this.#order, first, shard);
     if (this.#shards.some(({ isStopping }) => isStopping)) return;
     for (const shards of this.#threads) startWorker(this.#order, first, shards);
     const started = await Promise.allSettled(this.#shards.map(({ ready }) => ready));
@@ -140,16 +135,6 @@ export class ShardThreads {
   async end(): Promise<void> {
     await Promise.all(this.#shards.map((shard) => shard.end()));
   }
-}
-
-/** Rejects when a shard has tenants and no log: it would greet them as if they had never been there. */
-async function refuseLostLog({ location }: ThreadsOrder, { tenantsOf }: FirstShard, shard: number): Promise<void> {
-  const own = shardLocation(location, shard);
-  const tenants = tenantsOf(shard);
-  if (tenants === 0 || (await holdsLog(new NodeDisk(own)))) return;
-  throw Object.assign(new Error(`${own} holds no log, but should hold ${counted(tenants, 'tenant')}: restore it`), {
-    code: 'ENOLOG',
-  });
 }
 
 function startWorker(threadsOrder: ThreadsOrder, first: FirstShard, shards: readonly ThreadShard[]): void {

@@ -18,6 +18,10 @@ export interface BackupManifest {
   readonly files: readonly BackupFile[];
   /** Numbers of the shards beside the first one, each with a manifest of its own in `shards/N`; missing = there are none. */
   readonly shards?: readonly number[];
+  /** Shards that exist, but that the data directory did not hold; missing = there are none. */
+  readonly missingShards?: readonly number[];
+  /** Identifies the shared log of which this shard is a replica; missing = the backup cannot be combined with others. */
+  readonly history?: number;
   /** The ledger of built-in tokens. Earlier releases neither write nor restore it. */
   readonly tokens?: readonly object[];
   /** The data directory of `tokens`, in which a restore looks for later revocations. */

@@ -14,15 +14,25 @@ import { optionTable } from '../../platform/config/mod.ts';
 import { version } from '../../platform/config/version.ts';
 import type { Disk, ObjectStore } from '../../platform/ports/mod.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
+import { readMembership } from '../folder/membership.ts';
 import { LogDamage } from '../segments/log-damage.ts';
 import { segmentFolder } from '../segments/segment-format.ts';
 import { listSegments } from '../segments/segment-list.ts';
 import { listSnapshotMetas, snapshotFolder } from '../snapshot-file.ts';
-import { BackupError, type BackupManifest, manifestName, missingFiles, readManifest } from './backup-manifest.ts';
+import { BackupError, type BackupManifest, manifestName, missingFiles } from './backup-manifest.ts';
+import { incompleteQueues, inventoriesOf, lackOfShards, newestCopies, type ShardCopy } from './backup-set.ts';
 import { type CopyFacts, type CopyWatcher, copyFolder, openEarlier } from './folder-copy.ts';
-import { forkHistory } from './fork-history.ts';
+import { forkHistory, markDisagreements } from './fork-history.ts';
 import { awaitSync } from './replica-sync.ts';
-import { holdsLog, listShards, shardLocation, shardsFolder } from './shard-folders.ts';
+import {
+  holdsShard,
+  listShards,
+  missingShards,
+  shardLocation,
+  shardsFolder,
+  shardsText,
+  unfinishedName,
+} from './shard-folders.ts';
 import { countHeads, withObjects } from './tiered-folder.ts';
 import { strangerAmong, verifyDataFolder } from './verify.ts';
 
@@ -41,6 +51,8 @@ export interface RestoreOptions {
   readonly tokensFrom?: string | undefined;
   /** True: tokens stay valid unless they are known to be revoked. */
   readonly keepsTokens?: boolean;
+  /** The shards to restore here; other machines restore the rest. Missing = all. */
+  readonly onlyShards?: readonly number[] | undefined;
 }
 
 export interface BackupOrder {
@@ -73,29 +85,45 @@ export async function backUp(order: BackupOrder, watcher: CopyWatcher, ledgers: 
   const all = await fillFolder(target, async (copy) => {
     const isSameDisk = (await stat(source.location)).dev === (await stat(copy.location)).dev;
     const fullShare = isSameDisk ? optionTable.diskFullShare.default : 1;
-    const shards = await shardsToCopy(source);
-    return copyShards(copy, shards, async (shard, into) => {
+    const shards = await listShards(source);
+    const backUpShard = async (shard: number, into: NodeDisk): Promise<CopyFacts> => {
       const since = order.since === undefined ? null : shardLocation(resolve(order.since), shard);
       // An earlier backup may have had fewer shards.
       const earlier = since === null || (shard > 0 && !existsSync(since)) ? null : await openEarlier(since, watcher);
       const from = new NodeDisk(shardLocation(source.location, shard));
-      if (order.allowsStale !== true) await awaitSync(from, shard, Date.parse(beganAt), watcher);
+      // The first shard must know every tenant that the copies of the others have.
+      if (order.allowsStale !== true)
+        await awaitSync(from, shard, shard === 0 ? Date.now() : Date.parse(beganAt), watcher);
       const copied = await copyFolder(from, into, hasher, { earlier, fullShare }, watcher);
       const { facts, files } = order.objects ? await withObjects(copied, into, order.objects, watcher) : copied;
-      heads += await countHeads(into);
       await requireWhole(into, hasher, facts.lastSequence);
-      const tokens = await tokensOf(from, watcher, ledgers);
+      const others = shard === 0 ? (await listShards(copy)).slice(1) : [];
+      const missing = shard === 0 ? await missingShards(copy.location) : [];
+      const lack = missing.length > 0 && { missingShards: missing };
+      const membership = await readMembership(from);
+      // A complete directory that has left its cluster may have a log of its own by now.
+      const isReplica = membership !== null && (membership.isForked !== true || shard > 0 || missing.length > 0);
       const manifest: BackupManifest = {
         format: 1,
         version,
         beganAt,
         lastSequence: facts.lastSequence,
         files,
-        ...tokens,
+        ...(await tokensOf(from, watcher, ledgers)),
+        ...(others.length > 0 && { shards: others }),
+        ...lack,
+        ...(isReplica && { history: membership.history }),
       };
-      const listed = shard === 0 && shards.length > 1 ? { ...manifest, shards: shards.slice(1) } : manifest;
-      await writeFile(join(into.location, manifestName), `${JSON.stringify(listed)}\n`, { flush: true, mode: 0o600 });
-      return facts;
+      await writeFile(join(into.location, manifestName), `${JSON.stringify(manifest)}\n`, { flush: true, mode: 0o600 });
+      return { ...facts, ...lack };
+    };
+    return copyShards(copy, shards, async (shard, into) => {
+      const [result] = await Promise.allSettled([backUpShard(shard, into)]);
+      // The member has begun to delete or replace the shard, so even a copy without errors may lack files.
+      if (shard > 0 && !(await holdsShard(source.location, shard))) return null;
+      if (result.status === 'rejected') throw result.reason;
+      heads += await countHeads(into);
+      return result.value;
     });
   });
   if (heads > 0)
@@ -120,70 +148,88 @@ async function tokensOf(
   }
 }
 
-/** Shards that have a log: a broker that has never got further than to make the folder of one had no tenants in there. */
-async function shardsToCopy(source: NodeDisk): Promise<number[]> {
-  const [, ...others] = await listShards(source);
-  const found = [0];
-  for (const shard of others)
-    if (await holdsLog(new NodeDisk(shardLocation(source.location, shard)))) found.push(shard);
-  return found;
-}
-
 /**
- * Copies all shards, the first one last: it knows the tenants of all, also those that began while the others were copied. Resolves with the facts of all
- * copies together, and the end of the first shard's log.
+ * Copies shards, the first one last: it knows the tenants of all, also those that began while the others were copied. Resolves with the facts of all
+ * copies together, and the end of the log that was copied last.
+ *
+ * @param copyShard resolves with null to leave a further shard out
  */
 async function copyShards(
   copy: NodeDisk,
   shards: readonly number[],
-  copyShard: (shard: number, into: NodeDisk) => Promise<CopyFacts>,
+  copyShard: (shard: number, into: NodeDisk) => Promise<CopyFacts | null>,
 ): Promise<CopyFacts> {
-  let sums = { files: 0, bytes: 0, sharedBytes: 0 };
+  let all: CopyFacts = { lastSequence: 0, lastStampUs: 0, files: 0, bytes: 0, sharedBytes: 0 };
+  for (const folder of dataFolders) await copy.makeFolder(folder);
   for (const shard of shards.toReversed()) {
-    const into = shard === 0 ? copy : new NodeDisk(shardLocation(copy.location, shard));
+    const into = new NodeDisk(shardLocation(copy.location, shard));
     for (const folder of dataFolders) await into.makeFolder(folder);
     const facts = await copyShard(shard, into);
+    if (facts === null) {
+      await rm(into.location, { recursive: true });
+      await copy.syncFolder(shardsFolder);
+      continue;
+    }
     for (const folder of [...dataFolders, '']) await into.syncFolder(folder);
-    const { files, bytes, sharedBytes } = sums;
-    sums = { files: files + facts.files, bytes: bytes + facts.bytes, sharedBytes: sharedBytes + facts.sharedBytes };
-    if (shard === 0) return { ...facts, ...sums };
+    const { files, bytes, sharedBytes } = all;
+    all = {
+      ...facts,
+      files: files + facts.files,
+      bytes: bytes + facts.bytes,
+      sharedBytes: sharedBytes + facts.sharedBytes,
+    };
   }
-  throw new Error('there is no first shard');
+  return all;
 }
 
 /**
- * Makes a data folder from a backup and checks it completely: every checksum, and that the log can be replayed into a
- * state. Rejects like `backUp`; the new folder is then unchanged. The backup is only read.
+ * Makes a data folder from a backup, or from those of a cluster's members, and checks it completely: every checksum, and that the
+ * log can be replayed into a state. Rejects like `backUp`; the new folder is then unchanged. The backups are only read.
  */
 export async function restoreBackup(
-  from: string,
+  from: readonly string[],
   dataFolder: string,
   watcher: CopyWatcher,
   ledgers: TokenLedgers,
   options: RestoreOptions = {},
 ): Promise<CopyFacts> {
-  const source = resolve(from);
-  const { takesOver = false } = options;
-  const manifest = await requireBackup(source, watcher);
-  const { shards: others = [], beganAt } = manifest;
-  const shards = [0, ...others];
-  for (const shard of others) await requireBackup(shardLocation(source, shard), watcher);
+  const backups = from.map((each) => resolve(each));
+  const copies = await newestCopies(backups);
+  const { takesOver = false, onlyShards = [...copies.keys()] } = options;
+  const unknown = onlyShards.filter((shard) => !copies.has(shard));
+  if (unknown.length > 0) throw new BackupError(`--only-shards: no backup has ${shardsText(unknown)}`);
+  const shards = [...copies.keys()].filter((shard) => onlyShards.includes(shard));
+  const leftOut = [...copies.keys()].filter((shard) => !onlyShards.includes(shard));
+  const copyOf = (shard: number): ShardCopy => copies.get(shard) as ShardCopy;
+  for (const shard of shards) await requireFiles(copyOf(shard), watcher);
+  const [beganAt] = [...copies.values()].map(({ manifest }) => manifest.beganAt).sort();
+  if (backups.length > 1) watcher.warn(`the shards end at different times: changes after ${beganAt} may be missing`);
+  const { manifest } = copyOf(0);
+  const hasTokens = shards.includes(0) && manifest.tokens !== undefined;
   // Before the copy, so that an operator who disagrees with a warning loses no time.
-  const tokens = manifest.tokens && (await ledgers.toRestore(manifest, options, (text) => watcher.warn(text)));
+  const tokens = hasTokens ? await ledgers.toRestore(manifest, options, (text) => watcher.warn(text)) : null;
   const hasher = await createHasher(0, 0);
   return fillFolder(resolve(dataFolder), async (copy) => {
     const facts = await copyShards(copy, shards, async (shard, into) => {
-      const whole = new NodeDisk(shardLocation(source, shard));
+      const whole = new NodeDisk(copyOf(shard).location);
       return (await copyFolder(whole, into, hasher, { earlier: null, fullShare: 1 }, watcher)).facts;
     });
     watcher.status('all files are copied; verifying');
     const found = await unlessAborted(watcher.signal, verifyDataFolder(copy.location));
-    const wrong = [found, ...(found.shards ?? [])].flatMap(({ log, problems }) => [
-      ...log.damage.map(({ segment, reason }) => `${segment}: ${reason}`),
-      ...problems,
-    ]);
-    if (wrong.length > 0)
-      throw new BackupError(`${source} cannot be restored, use another backup: ${wrong.join('; ')}`);
+    for (const { shard, log, problems } of [{ ...found, shard: 0 }, ...(found.shards ?? [])]) {
+      const wrong = [...log.damage.map(({ segment, reason }) => `${segment}: ${reason}`), ...problems];
+      if (wrong.length > 0)
+        throw new BackupError(`${copyOf(shard).location} cannot be restored, use another backup: ${wrong.join('; ')}`);
+    }
+    // The manifests of earlier releases do not say what they lack.
+    const missing = found.missingShards?.filter((shard) => !copies.has(shard)) ?? [];
+    if (missing.length > 0) throw lackOfShards(backups, missing);
+    if (shards.includes(0) && copies.size > 1) {
+      const inventories = await inventoriesOf(copies);
+      for (const text of incompleteQueues(inventories)) watcher.warn(text);
+      // No later step sees all shards, as `serve` and `cluster create` do in a complete directory.
+      if (leftOut.length > 0) await markDisagreements(copy, inventories);
+    }
     let heads = 0;
     for (const disk of shards.map((shard) => new NodeDisk(shardLocation(copy.location, shard)))) {
       await forkHistory(disk, takesOver);
@@ -194,23 +240,18 @@ export async function restoreBackup(
         `objects that the original uploaded after ${beganAt} are unknown to it: delete them with \`lanemq orphans\``,
       );
     }
-    if (tokens !== undefined) await ledgers.restore(copy.location, tokens);
-    return heads === 0 ? facts : { ...facts, objects: heads };
+    if (tokens !== null) await ledgers.restore(copy.location, tokens);
+    return { ...facts, ...(heads > 0 && { objects: heads }), ...(leftOut.length > 0 && { missingShards: leftOut }) };
   });
 }
 
-/** The manifest of a backup from which its data folder can be made. Rejects with BackupError when the log is not whole. */
-async function requireBackup(location: string, watcher: CopyWatcher): Promise<BackupManifest> {
-  const manifest = await readManifest(location);
-  if (manifest === null) {
-    throw new BackupError(`${location} is not a complete backup: it has no ${manifestName}, which is written last`);
-  }
+/** Rejects with BackupError when the log of a shard's backup is not whole. */
+async function requireFiles({ location, manifest }: ShardCopy, watcher: CopyWatcher): Promise<void> {
   for (const { path, text } of await missingFiles(location, manifest)) {
     if (path.endsWith('.seg') || path.endsWith('.pack'))
       throw new BackupError(`${text}: copy ${location} again, or use another backup`);
     watcher.warn(`${text}: restoring without it`);
   }
-  return manifest;
 }
 
 export function isInside(path: string, folder: string): boolean {
@@ -226,7 +267,6 @@ async function unlessAborted<Result>(signal: AbortSignal, work: Promise<Result>)
   return Promise.race([work, aborted]);
 }
 
-const unfinishedName = 'unfinished';
 /**
  * Parts of a copy, in the order in which they are moved into place. Segments go first: if a broker has started to fill the
  * folder meanwhile, moving them fails and nothing is moved. The manifest goes last: without it there is no backup.

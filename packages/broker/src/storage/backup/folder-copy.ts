@@ -39,6 +39,8 @@ export interface CopyFacts {
   readonly sharedBytes: number;
   /** Of a restore: the objects in a bucket that the directory needs. Missing = none. */
   readonly objects?: number;
+  /** Shards that exist, and are not in the copy. Missing = none. */
+  readonly missingShards?: readonly number[];
 }
 
 /** An earlier backup whose files can be linked. */

@@ -5,7 +5,13 @@
  */
 
 import { createHasher } from '../../codec/mod.ts';
-import { type BrokerState, raiseFormat } from '../../core/mod.ts';
+import {
+  type BrokerState,
+  missingPlacements,
+  nextPlacement,
+  type PlacementInventory,
+  raiseFormat,
+} from '../../core/mod.ts';
 import type { Disk } from '../../platform/ports/mod.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
 import { SystemRandom } from '../../platform/system/system-random.ts';
@@ -16,7 +22,7 @@ import { Replay } from '../folder/replay.ts';
 import { newestState, roomForRows } from '../folder/snapshots.ts';
 import { SoloLog } from '../log/solo-log.ts';
 import { forgetSync, replicaFile } from './replica-sync.ts';
-import { holdsLog, listShards, shardLocation } from './shard-folders.ts';
+import { holdsLog, listShards, refuseMissingShards, shardLocation } from './shard-folders.ts';
 
 /** A fork skips between one and two times this many partition ids. A shard has ids for about 2,700 forks. */
 const skippedPids = 2 ** 24;
@@ -47,7 +53,7 @@ export async function canRejoinCluster(dataFolder: string): Promise<boolean> {
   return false;
 }
 
-/** Forks every shard of a data directory that still belongs to a cluster. Resolves with false when none does. */
+/** Forks every shard of a data directory that still belongs to a cluster. Resolves with false when none does. Rejects if it lacks a shard. */
 export async function leaveCluster(dataFolder: string): Promise<boolean> {
   const root = new NodeDisk(dataFolder);
   const members: NodeDisk[] = [];
@@ -60,6 +66,7 @@ export async function leaveCluster(dataFolder: string): Promise<boolean> {
   if (members.length === 0) return false;
   const lock = await root.lock();
   try {
+    await refuseMissingShards(dataFolder);
     for (const disk of members) await forkHistory(disk);
   } finally {
     await lock.release();
@@ -67,8 +74,27 @@ export async function leaveCluster(dataFolder: string): Promise<boolean> {
   return true;
 }
 
+/**
+ * Marks the spread queues on which the shards disagree, for the first leader to resolve. A standalone broker does this before it
+ * serves, but the brokers of a cluster route from their first moment. Resolves with false when all agree.
+ */
+export async function markDisagreements(
+  first: Disk,
+  inventories: ReadonlyMap<number, PlacementInventory>,
+): Promise<boolean> {
+  const length = Math.max(...inventories.keys()) + 1;
+  const records = missingPlacements(
+    Array.from({ length }, (_, shard) => inventories.get(shard) ?? { tenants: [], parts: [] }),
+  );
+  if (records.length === 0) return false;
+  await appendOffline(first, (write, state) => {
+    for (const record of records) write.placement(nextPlacement(state, record));
+  });
+  return true;
+}
+
 /** Appends one entry to a log that no broker has open. */
-export async function appendOffline(
+async function appendOffline(
   disk: Disk,
   emit: (write: DraftJournal['write'], state: BrokerState) => void,
 ): Promise<void> {

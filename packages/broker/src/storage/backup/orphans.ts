@@ -1,14 +1,11 @@
 /** Finds the objects in a data directory's part of the bucket that its catalogue does not list. */
-import { createHasher } from '../../codec/mod.ts';
 import type { BrokerState } from '../../core/mod.ts';
 import type { ListableStore, ListedObject } from '../../platform/ports/mod.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
-import { Replay } from '../folder/replay.ts';
-import { newestState } from '../folder/snapshots.ts';
-import { LogDamage } from '../segments/log-damage.ts';
-import { readLog } from '../segments/log-reader.ts';
+import { readMembership } from '../folder/membership.ts';
 import { BackupError, readManifest } from './backup-manifest.ts';
-import { listShards, shardLocation } from './shard-folders.ts';
+import { holdsShard, listShards, missingShards, shardLocation } from './shard-folders.ts';
+import { readState } from './stored-state.ts';
 
 export interface Orphans {
   /** Sizes by key. */
@@ -17,6 +14,8 @@ export interface Orphans {
   readonly others: ReadonlyMap<string, ReadonlySet<string>>;
   /** Unknown objects of its own history that the broker, or a copy of the directory, may need. */
   readonly undecided: ReadonlySet<string>;
+  /** Shards that have objects, and whose catalogue only other members have. */
+  readonly skippedShards: readonly number[];
 }
 
 /** Keys of data objects and ownership markers, with their history and shard. */
@@ -26,18 +25,6 @@ const checkKey = /^check-[\da-f]{16}$/;
 /** The clocks of the store and the broker may differ by this much. */
 const skewMs = 15 * 60_000;
 const markerBytes = 16;
-
-async function stateOf(disk: NodeDisk): Promise<BrokerState> {
-  const hasher = await createHasher(0, 0);
-  const { state, address, sequence } = await newestState(disk, hasher, () => undefined, 1024);
-  const replay = new Replay(state);
-  const range = { from: address, afterSequence: sequence || -1, throughSequence: Number.POSITIVE_INFINITY };
-  // The end of the log is reported as damage too. A state that stops earlier only finds fewer orphans.
-  await readLog(disk, hasher, range, (...entry) => replay.apply(...entry)).catch((error: unknown) => {
-    if (!(error instanceof LogDamage)) throw error;
-  });
-  return state;
-}
 
 /**
  * The time before which an unknown object of a shard's current history is an orphan. The directory may be in use or lag
@@ -70,9 +57,15 @@ export async function findOrphans(
   if ((await readManifest(folder)) !== null)
     throw new BackupError(`${folder} is a backup: use the directory that is served`);
   const states = new Map<number, BrokerState>();
-  for (const shard of await listShards(new NodeDisk(folder))) {
-    states.set(shard, await stateOf(new NodeDisk(shardLocation(folder, shard))));
+  const root = new NodeDisk(folder);
+  for (const shard of await listShards(root)) {
+    // A state that stops at damage only finds fewer orphans.
+    const state = await readState(new NodeDisk(shardLocation(folder, shard)));
+    // The member may have begun to delete the shard meanwhile.
+    if (await holdsShard(folder, shard)) states.set(shard, state);
   }
+  const mayLackShards =
+    (await readMembership(root)) !== null || (await missingShards(folder, states.get(0))).length > 0;
   const known = new Set([...states.values()].flatMap(({ tier }) => tier.keys()));
   const listed = await store.list('');
   if (known.size > 0 && listed.length === 0) throw new BackupError(`${store.location} is empty: check --tier-url`);
@@ -81,11 +74,16 @@ export async function findOrphans(
   const objects = new Map<string, number>();
   const undecided = new Set<string>();
   const others = new Map<string, Set<string>>();
+  const skipped = new Set<number>();
   for (const { key, bytes, modifiedMs } of listed) {
     if (checkKey.test(key) && modifiedMs < Date.now() - skewMs) objects.set(key, bytes);
     const [, history, shard] = objectKey.exec(key) ?? [];
     if (history === undefined || known.has(key)) continue;
     const state = states.get(Number(shard));
+    if (state === undefined && mayLackShards) {
+      skipped.add(Number(shard));
+      continue;
+    }
     if (history === state?.tier.ownership.history) {
       if (key.endsWith('/owner')) continue;
       if (!(modifiedMs < (beforeMs.get(state) ?? 0))) undecided.add(key);
@@ -96,5 +94,5 @@ export async function findOrphans(
     objects.set(key, (objects.get(key) ?? 0) + bytes);
   }
   for (const key of undecided) objects.delete(key);
-  return { objects, others, undecided };
+  return { objects, others, undecided, skippedShards: [...skipped].sort((a, b) => a - b) };
 }

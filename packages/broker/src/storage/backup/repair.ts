@@ -22,7 +22,8 @@ import { sidecarCopyPath, sidecarPath } from '../sidecars/sidecar-format.ts';
 import { snapshotFolder } from '../snapshot-file.ts';
 import { fillFolder, isInside } from './backup.ts';
 import { forkHistory } from './fork-history.ts';
-import { shardLocation, shardsFolder } from './shard-folders.ts';
+import { missingShards, shardLocation, shardsFolder } from './shard-folders.ts';
+import type { ShardRecords } from './stored-state.ts';
 import type { FolderFindings } from './verify.ts';
 import { verifyDataFolder } from './verify.ts';
 
@@ -40,6 +41,8 @@ export interface RepairReport {
   /** Empty when nothing is damaged; nothing is written then. */
   readonly shards: readonly ShardRepair[];
   readonly isClusterMember: boolean;
+  /** Shards that exist, and that the directory does not hold. Missing = none. */
+  readonly missingShards?: readonly number[];
   /** Present when nothing is damaged locally, and the bucket was not given. */
   readonly hasUncheckedObjects?: true;
 }
@@ -161,7 +164,12 @@ export async function repairDataFolder(
     const findings = await verifyShards(source.location, objects);
     if (findings.flatMap(damageOf).length === 0) {
       const isUnchecked = objects === undefined && findings.some((each) => headsOf(each).length > 0);
-      return { shards: [], isClusterMember, ...(isUnchecked ? { hasUncheckedObjects: true as const } : {}) };
+      return {
+        shards: [],
+        isClusterMember,
+        ...(await lackOf(source.location)),
+        ...(isUnchecked ? { hasUncheckedObjects: true as const } : {}),
+      };
     }
     const plans: ShardPlan[] = [];
     for (const each of findings) {
@@ -183,10 +191,16 @@ export async function repairDataFolder(
         ({ damage, droppedTail, lost }) =>
           damage.length + lost.messages.length + lost.other.length > 0 || droppedTail !== null,
       );
-    return { shards, isClusterMember };
+    const first = plans.find(({ report }) => report.shard === 0)?.salvaged.state;
+    return { shards, isClusterMember, ...(await lackOf(source.location, first)) };
   } finally {
     await lock?.release();
   }
+}
+
+async function lackOf(location: string, first?: ShardRecords): Promise<Pick<RepairReport, 'missingShards'>> {
+  const missing = await missingShards(location, first);
+  return missing.length === 0 ? {} : { missingShards: missing };
 }
 
 async function writeShards(plans: readonly ShardPlan[], location: string): Promise<void> {

@@ -14,7 +14,7 @@ import { sidecarCopyPath, sidecarPath } from '../sidecars/sidecar-format.ts';
 import { findSnapshots } from '../snapshot-file.ts';
 import { missingFiles, readManifest } from './backup-manifest.ts';
 import type { WithShards } from './shard-folders.ts';
-import { reportOnShards } from './shard-folders.ts';
+import { holdsShard, missingShards, reportOnShards } from './shard-folders.ts';
 import { checkObjects } from './tiered-folder.ts';
 
 /**
@@ -43,8 +43,17 @@ export interface FolderFindings {
  *
  * @param objects the bucket, if its objects are to be checked too
  */
-export async function verifyDataFolder(folder: string, objects?: ObjectStore): Promise<WithShards<FolderFindings>> {
-  return reportOnShards(resolve(folder), (location) => verifyShard(location, objects));
+export async function verifyDataFolder(
+  folder: string,
+  objects?: ObjectStore,
+): Promise<WithShards<FolderFindings> & { readonly missingShards?: readonly number[] }> {
+  const findings = await reportOnShards(resolve(folder), (location) => verifyShard(location, objects));
+  // An entry that cannot be replayed is among the findings.
+  const missing = await missingShards(resolve(folder)).catch((error: unknown) => {
+    if (findings.problems.length + findings.log.damage.length === 0) throw error;
+    return [];
+  });
+  return missing.length === 0 ? findings : { ...findings, missingShards: missing };
 }
 
 async function verifyShard(location: string, objects: ObjectStore | undefined): Promise<FolderFindings> {
@@ -79,6 +88,9 @@ async function verifyShard(location: string, objects: ObjectStore | undefined): 
   }
   const manifest = await readManifest(disk.location);
   if (manifest !== null) problems.push(...(await missingFiles(disk.location, manifest)).map(({ text }) => text));
+  for (const shard of manifest?.shards ?? []) {
+    if (!(await holdsShard(location, shard))) problems.push(`shard ${shard} of the backup is missing`);
+  }
   const damage = [...log.damage, ...(objects === undefined ? [] : await checkObjects(disk, objects))];
   return { log: { ...log, damage }, problems, stateHash: await hashState(replay.state) };
 }

@@ -24,14 +24,22 @@ export type Say = (level: 'info' | 'warn' | 'error', text: string) => void;
  */
 export const roomForRows = 1 << 20;
 
-/** Rejects with SnapshotDamage when the bytes are intact but make no state, and with SnapshotUnread. */
-export async function loadSnapshot({ path, meta, chunks }: StoredSnapshot, rowsAtFirst: number): Promise<BrokerState> {
+/**
+ * Rejects with SnapshotDamage when the bytes are intact but make no state, and with SnapshotUnread.
+ *
+ * @param sections to load; default: all
+ */
+export async function loadSnapshot(
+  { path, meta, chunks }: StoredSnapshot,
+  rowsAtFirst: number,
+  sections?: readonly string[],
+): Promise<BrokerState> {
   if (!isKnownFormat(meta.format)) {
     throw new SnapshotUnread(path, `it has format ${meta.format}, which belongs to another release`);
   }
   const loader = new StateLoader(rowsAtFirst);
   try {
-    for await (const chunk of chunks()) loader.add(chunk);
+    for await (const chunk of chunks()) if (sections?.includes(chunk.name) ?? true) loader.add(chunk);
     return loader.finish();
   } catch (error) {
     if (error instanceof SnapshotDamage || error instanceof SnapshotUnread) throw error;
@@ -55,13 +63,14 @@ export async function newestState(
   log: Say,
   rowsAtFirst: number,
   throughSequence?: number,
+  sections?: readonly string[],
 ): Promise<Start> {
   let unread: SnapshotUnread | null = null;
   for await (const found of findSnapshots(disk, hasher, throughSequence, 'headers')) {
     try {
       if (found instanceof Error) throw found;
       const { sequence, address } = found.meta;
-      return { state: await loadSnapshot(found, rowsAtFirst), sequence, address, unread };
+      return { state: await loadSnapshot(found, rowsAtFirst, sections), sequence, address, unread };
     } catch (error) {
       if (error instanceof SnapshotUnread) unread ??= error;
       else if (!(error instanceof SnapshotDamage)) throw error;

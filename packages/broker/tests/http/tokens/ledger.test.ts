@@ -73,7 +73,7 @@ test('a restore keeps the tokens that a later ledger confirms, and others only o
   const [target, later, moved] = ['backup', 'later', 'moved'].map((name) => join(root, name));
   const restore = async (options: RestoreOptions = {}): Promise<string> => {
     const restored = await mkdtemp(join(root, 'restored-'));
-    await restoreBackup(target, restored, watcher, options);
+    await restoreBackup([target], restored, watcher, options);
     return restored;
   };
   const validAfter = async (options?: RestoreOptions) =>
@@ -116,7 +116,7 @@ test('a restored token keeps its grants', async (t) => {
   const [target, restored] = [join(root, 'backup'), join(root, 'restored')];
   await backUp({ dataFolder: data, target }, watcher);
   await revokeTokens(data, { token: 'read:revoked' });
-  await restoreBackup(target, restored, watcher, { tokensFrom: data });
+  await restoreBackup([target], restored, watcher, { tokensFrom: data });
   assert.deepEqual(await statuses(restored, ...tokens), [200, 403, 401]);
 });
 
@@ -130,7 +130,7 @@ test('a backup restores tokens and revocations, and holds no secret', async (t) 
   const manifest = await readFile(join(target, 'backup.json'), 'utf8');
   const key = (await readFile(join(data, 'tokens/key'), 'utf8')).trim();
   assert.ok(!manifest.includes(key) && !manifest.includes(a.token.split('.')[2]));
-  await restoreBackup(target, restored, watcher);
+  await restoreBackup([target], restored, watcher);
   assert.deepEqual(warnings, []);
   assert.deepEqual(await listTokens(restored), [a.row]);
   assert.deepEqual(await statuses(restored, a, b, { token: `${a.token}A` }), [200, 401, 401]);

@@ -62,7 +62,7 @@ it('are verified, backed up and restored', async () => {
   const { log, problems } = await verifyDataFolder(dataFolder);
   assert.deepEqual([log.damage, problems], [[], []]);
   await backUp({ dataFolder, target }, watcher);
-  await restoreBackup(target, restored, watcher);
+  await restoreBackup([target], restored, watcher);
   assert.deepEqual((await delivered(restored)).sort(), all);
 });
 
