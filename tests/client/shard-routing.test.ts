@@ -122,6 +122,28 @@ test('pops go to the leader of the only shard with messages, and still start at 
   assert.deepEqual(seen.slice(-3), Array(3).fill('to 1, from 0'));
 });
 
+test('with many addresses, most of which lead nothing, each is tried once at most', async (t) => {
+  const leaders = [17, 58];
+  const asked: number[] = [];
+  const urls: string[] = [];
+  for (let member = 0; member < 60; member++) {
+    const server = http.createServer(({ url }, response) => {
+      if (url?.includes('/pop/')) asked.push(member);
+      response.setHeader('LaneMQ-Shards', '1');
+      response.setHeader('LaneMQ-Leads', leaders.includes(member) ? String(leaders.indexOf(member)) : 'none');
+      answer(response, 200, { messages: [] });
+    });
+    urls.push(`http://127.0.0.1:${await listen(t, server)}`);
+  }
+  await using client = new LaneClient({ urls, logger: null });
+  for (const leader of [58, 3]) {
+    leaders[1] = leader;
+    // One more request gets the first hint, or the news that the shard has moved.
+    for (let n = 0; n < urls.length + 3; n++) await client.queue('q').wait(false).pop();
+    assert.deepEqual(asked.slice(-3), Array(3).fill(leader));
+  }
+});
+
 test('a broker that accepts no further connection serves every push on the one that is open', async (t) => {
   const server = http.createServer((request, response) => {
     response.setHeader('LaneMQ-Thread', '1').setHeader('LaneMQ-Leads', '0,1');

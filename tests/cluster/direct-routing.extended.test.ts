@@ -1,13 +1,18 @@
-/** In a cluster, every thread accepts connections, and the SDK sends to the leader of each shard. */
+/** In a cluster, every thread accepts connections, and the SDKs send to the leader of each shard. */
 import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
+import { promisify } from 'node:util';
 import { LaneClient } from '@lanemq/client';
 import { shardOfPartition } from '@lanemq/protocol';
-import { type BrokerProcess, sized, slow } from '../support/broker-process.ts';
+import { type BrokerProcess, repositoryRoot, sized, slow } from '../support/broker-process.ts';
 import { until } from '../support/clock.ts';
 import { BrokerCluster } from '../support/cluster/broker-cluster.ts';
 import { withoutNats } from '../support/cluster/nats-servers.ts';
 import { withCores } from '../support/cores.ts';
+import { pythonForSdk } from '../support/python-client.ts';
 import { postText, type RawConnection } from '../support/raw-connection.ts';
 import { SdkStream } from './sdk-stream.ts';
 import { ask, threadConnections } from './thread-connections.ts';
@@ -90,6 +95,27 @@ describe('direct routing in a cluster', { skip: withoutNats }, () => {
       assert.doesNotMatch(await peerTraffic(stream), /api\/v1\/(push|ack)|"name":"(push|ack)"/);
     }
     await stream.audit();
+  });
+
+  it('the Python SDK finds the leaders too, for pushes, pops and acks', async (t) => {
+    const sdk = await pythonForSdk();
+    if ('missing' in sdk) return t.skip(`without Python: ${sdk.missing}`);
+    await configure('python', { spread: true, accountSeparator: ':' });
+    const leaders = [1, 2, 0];
+    await cluster.arrange(leaders, {});
+    const bytecode = { PYTHONDONTWRITEBYTECODE: '', PYTHONPYCACHEPREFIX: join(tmpdir(), 'lanemq-bytecode') };
+    const options = {
+      cwd: repositoryRoot,
+      env: { ...process.env, ...bytecode, PYTHONPATH: 'packages/python/src' },
+      signal: t.signal,
+    };
+    const program = ['tests/cluster/direct-routing.py', leaders.map((index) => urls[index]).join(), 'python'];
+    const { stdout } = await promisify(execFile)(sdk.python, program, options);
+    t.diagnostic(stdout.trim());
+    const direct = Object.entries<number[]>(JSON.parse(stdout)).flatMap(([name, rounds]) =>
+      rounds.includes(0) ? name : [],
+    );
+    assert.deepEqual(direct, ['push', 'apush', 'threads', 'coroutines'], stdout);
   });
 
   it('a client with one address is served by forwarding, and connects to no other', async (t) => {

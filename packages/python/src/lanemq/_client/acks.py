@@ -1,4 +1,4 @@
-"""Sends a consumer's acks. One request travels at a time, so acks keep their order, and quick ones share a request."""
+"""Sends a consumer's acks. One batch travels at a time, so acks keep their order, and quick ones share a request."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from .._base.clock import monotonic
 from .._base.errors import LaneError
 from .._base.runtime import log, runtime, until
 from .._transport.resend import in_parts, is_too_large, through_outage
+from .._transport.shards import shard_of_id
 from .._transport.transport import Request, Transport
 from .._values.encoding import to_json, with_field
 from .message import RESULT_ERROR, Ack, Message
@@ -35,6 +36,10 @@ class _Entry(NamedTuple):
     ack: Ack
     on_response: Callable[[bool], None]
     added_at: float
+
+    @property
+    def shard(self) -> int:
+        return shard_of_id(self.message._wire["partitionId"])
 
 
 class Acks:
@@ -104,7 +109,7 @@ class Acks:
                         break
                     batch.append(entry)
                 await self._before_send((entry.message, entry.ack) for entry in batch)
-                for entry, row in zip(batch, await self._send(batch), strict=True):
+                for entry, row in zip(batch, await self._send_to_leaders(batch), strict=True):
                     self._entries.popleft()
                     _report(entry.message, entry.ack, row)
                     entry.on_response(row["success"])
@@ -117,6 +122,20 @@ class Acks:
                     await asyncio.sleep(_LINGER_SECONDS)
         finally:
             self._sender = None
+
+    async def _send_to_leaders(self, batch: list[_Entry]) -> list[dict[str, Any]]:
+        """One request for each broker, which splits it among its shards. The acks of a partition stay together."""
+        if not self._transport.knows_leaders:
+            return await self._send(batch)
+        shards = [entry.shard for entry in batch]
+        leaders = {shard: self._transport.leader_of(shard) for shard in set(shards)}
+        parts: dict[object, list[_Entry]] = {}
+        for entry, shard in zip(batch, shards, strict=True):
+            parts.setdefault(leaders[shard], []).append(entry)
+        if len(parts) == 1:
+            return await self._send(batch)
+        rows = dict(zip(parts, map(iter, await asyncio.gather(*map(self._send, parts.values()))), strict=True))
+        return [next(rows[leaders[shard]]) for shard in shards]
 
     async def _send(self, batch: list[_Entry]) -> list[dict[str, Any]]:
         rows: list[dict[str, Any]] = []
@@ -154,6 +173,7 @@ class Acks:
         body = with_field({"consumerGroup": self._group}, "acknowledgments", items)
         has_text = any(entry.ack.error or entry.ack.result for entry in batch)
         request = Request("POST", "/api/v1/ack/batch", body, is_background=True, has_handler_text=has_text)
+        request.shard = batch[0].shard
         rows = await self._transport.send(request)
         if not isinstance(rows, list) or len(rows) != len(batch):
             raise LaneError("the response to an ack has the wrong form", "bad_response")

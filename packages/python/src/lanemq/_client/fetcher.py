@@ -14,6 +14,7 @@ from .._base.clock import monotonic
 from .._base.errors import LaneError
 from .._base.process_name import process_name
 from .._base.runtime import log, runtime, until
+from .._transport.shards import shard_of_id
 from .._transport.transport import Request, Transport
 from .._values.encoding import path, to_json
 from .pop_ids import PopIds
@@ -88,6 +89,7 @@ class Fetcher:
         """They have neither a backlog nor a long poll."""
         self._rate_limited: set[_Source] = set()
         self._turns = 0
+        self._group = query.get("consumerGroup", "")
         self._is_filtered, self._batch = where is not None, batch
         query = query if where is None else {**query, "where": where}
         self._query = urlencode({**query, "retryPolicy": "backoff", "each": "true", "tellLease": "true"})
@@ -256,7 +258,7 @@ class Fetcher:
         asked_at = monotonic()
         request = Request("GET", route, wait=wait, is_background=True, headers=self._headers)
         try:
-            response = await self._send(request, source.queue)
+            response = await self._send_to_leader(request, source.queue, is_shared)
             if not wait:
                 self._round_trip = monotonic() - asked_at
             if self.outage is not None:
@@ -298,6 +300,20 @@ class Fetcher:
             # A proxy may cut off a long poll while the broker is well, so only the pop after it counts.
             if not wait:
                 self.report_outage(error)
+
+    async def _send_to_leader(self, request: Request, queue: str, is_shared: bool) -> Any:
+        """Pops of a spread queue start at its shards in turn, and the broker goes on from there."""
+        shards = self._transport.shards
+        request.queue = None if is_shared else queue
+        if is_shared or (turns := shards.turns(queue, self._group)) is None:
+            request.shard = shards.of_partition(queue)
+            return await self._send(request, queue)
+        start, request.shard = turns.take()
+        request.headers = {**(request.headers or {}), "lanemq-first-shard": str(start)}
+        response = await self._send(request, queue)
+        if response and response["messages"]:
+            turns.delivered(start, shard_of_id(response["messages"][0]["partitionId"]))
+        return response
 
     async def _send(self, request: Request, queue: str) -> Any:
         try:

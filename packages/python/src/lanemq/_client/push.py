@@ -176,7 +176,9 @@ async def _push_items(
     has_lost_response = False
     while indexes := [index for index in indexes if stored[index] is None]:
         body = b"{%s:[%s]}" % (options, b",".join([items[index] for index in indexes]))
-        request = Request("POST", "/api/v1/push", body)
+        first = pushes[indexes[0]]
+        shard = transport.shards.of_partition(first.queue, first.partition)
+        request = Request("POST", "/api/v1/push", body, shard=shard, queue=first.queue)
         try:
             rows = await transport.send(request)
         except LaneError as error:

@@ -27,6 +27,7 @@ from .http import Deadline, Origin, connect, is_from_signal_handler
 from .responses import fields_of, has_broker_header, is_shared_status, may_be_blocked, proves_broker, read
 from .retry import Backoff, Failure, Policy, Step, next_step
 from .revocations import Revocations
+from .shards import ShardMap
 from .strict import STRICT_HEADERS, is_always_strict
 
 TEST_BROKER = "LANEMQ_TEST_BROKER"
@@ -71,6 +72,10 @@ class Request:
     """It checks an address, so its own silence starts no further check."""
     has_lost_response: bool = False
     """Set by the transport if an attempt had an unknown outcome."""
+    shard: int | None = None
+    """The shard that probably serves it. It then goes to that shard's leader."""
+    queue: str | None = None
+    """The queue whose shards the response names."""
     pop_id: str | None = None
     copies: int = 0
     """How often the transport has sent a pop."""
@@ -106,6 +111,8 @@ class Transport:
         """Those of them that have passed a check."""
         self._current: tuple[object, _Sender] | None = None
         self.revocations = Revocations()
+        self.shards = ShardMap()
+        """It stays empty with one address."""
         self.has_consumer = False
         """If so, a proxy's page counts as an outage, not as a wrong URL, even before a broker has responded."""
         self.fails_fast: Callable[[], bool] = lambda: False
@@ -116,13 +123,21 @@ class Transport:
         test_broker = os.environ.get(TEST_BROKER)
         scope, current = (os.getpid(), test_broker), self._current
         if current is None or current[0] != scope:
-            current = self._current = (scope, _Sender(self._settings, test_broker))
+            current = self._current = (scope, _Sender(self._settings, test_broker, self.shards))
         current[1].has_consumer, current[1].fails_fast = self.has_consumer, self.fails_fast
         try:
             return await current[1].send(request)
         finally:
             if request.method != "GET":
                 self.revocations.note_request(str(request))
+
+    @property
+    def knows_leaders(self) -> bool:
+        return self._current is not None and self._current[1].addresses.has_hints
+
+    def leader_of(self, shard: int) -> Address | None:
+        """None while it is unknown."""
+        return self._current and self._current[1].addresses.leader_of(shard)
 
     def only_address(self) -> Address | None:
         """None if there are several."""
@@ -166,11 +181,12 @@ class _Sender:
     has_consumer = False
     fails_fast: Callable[[], bool]
 
-    def __init__(self, settings: Settings, test_broker: str | None) -> None:
+    def __init__(self, settings: Settings, test_broker: str | None, shards: ShardMap) -> None:
         urls = _urls_of(settings, test_broker)
         token = test_broker.split()[1] if test_broker else settings.token
         self._settings = settings
-        self._addresses = Addresses(urls, self._probe)
+        self.addresses = Addresses(urls, self._probe)
+        self._shards = shards
         self._token = Token(token)
         self._tls: TLSContext | ssl.SSLContext | None = None
         if any("https:" in each.lower() for each in urls):
@@ -224,7 +240,9 @@ class _Sender:
             tries.release_turn = await driver().acquire(self._calls)
 
     async def _retry(self, request: Request, tries: _Tries) -> Any:
-        step, candidates = _FIRST_STEP, self._addresses.in_order()
+        shard = request.shard if len(self.addresses) > 1 else None
+        first = None if shard is None else await self.addresses.for_shard(shard)
+        step, candidates = _FIRST_STEP, self.addresses.in_order(first)
         while True:
             address, token, sent_at = candidates[0], None, math.inf
             try:
@@ -236,6 +254,10 @@ class _Sender:
                     tries.is_strict = self._honours_keys
                 body, headers = await self._send_once(request, address, token, tries.key())
                 address.is_down = False
+                if shard is not None:
+                    self.addresses.heard(address, headers.get("lanemq-leads"))
+                    if request.queue is not None:
+                        self._shards.learn(request.queue, headers)
                 self._has_reached_broker = self._has_reached_broker or proves_broker(request.path, headers)
                 self._token.accepted(token)
                 return body
@@ -259,7 +281,7 @@ class _Sender:
                     was_parked=was_parked,
                     refused_token=token if caught.status == 401 and self._token.is_renewable else None,
                     can_redate=is_expired and self._redate(tries, error.body),
-                    can_fail_over=len(self._addresses) > 1,
+                    can_fail_over=len(self.addresses) > 1,
                     has_next_address=bool(others),
                     suspect=suspect,
                     is_for_caller=is_stored_in_part(error),
@@ -267,7 +289,7 @@ class _Sender:
                 policy = request.policy(self._settings.retry_for, fails_fast=self.fails_fast())
                 step = next_step(policy, step, failure, random.uniform(1, 1.2))
                 if step.is_address_down:
-                    self._addresses.failed(address, error)
+                    self.addresses.failed(address, error)
                 if step.action == "fail" and is_expired:
                     raise LaneError(str(error), "outcome_unknown", 503) from error
                 if step.action == "fail":
@@ -282,7 +304,7 @@ class _Sender:
                     await driver().sleep(step.pause)
                     await self._take_turn(request, tries)
                 if step.action in ("next_address", "back_off"):
-                    candidates = others if step.action == "next_address" else self._addresses.in_order()
+                    candidates = others if step.action == "next_address" else self.addresses.in_order()
 
     async def _diagnose(
         self, request: Request, address: Address, error: LaneError
@@ -328,8 +350,8 @@ class _Sender:
             self._foreign_probe_status = error.status if error._is_foreign else None
         self._probe_keys_at = monotonic() + 60
 
-    async def _probe(self, address: Address, path: str) -> bool | None:
-        probe = Request("GET", path, timeout=1, is_probe=True)
+    async def _probe(self, address: Address, path: str, seconds: float = 1) -> bool | None:
+        probe = Request("GET", path, timeout=seconds, is_probe=True)
         try:
             body, _ = await self._send_once(probe, address, self._token.held, None)
         except LaneError as error:
@@ -399,8 +421,8 @@ class _Sender:
         tls = self._tls if address.is_secure else None
         context = tls.current() if isinstance(tls, TLSContext) else tls
         sent_at, has_frozen, connection = monotonic(), None, None
-        if len(self._addresses) > 1 and not request.is_probe:
-            has_frozen = functools.partial(self._addresses.has_frozen, address, sent_at)
+        if len(self.addresses) > 1 and not request.is_probe:
+            has_frozen = functools.partial(self.addresses.has_frozen, address, sent_at)
         deadline = Deadline(sent_at + (request.timeout or self._settings.timeout) + request.wait, has_frozen)
         encoded = self._encode(request, address, token, key)
         try:
