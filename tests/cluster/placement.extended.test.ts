@@ -99,6 +99,23 @@ describe('replicas in a cluster of more than three', { skip: withoutNats }, () =
     await load.goesOn();
   });
 
+  it("keeps new tenants and a tenant's first spread queue out of shard 0", async () => {
+    const { client } = cluster.brokers[3];
+    const hintOf = async (tenant: string, queue: string, spread: boolean) => {
+      const headers = { 'x-queen-tenant': tenant };
+      await send(cluster.brokers[3], tenant, 'POST', 'configure', { queue, options: { spread } });
+      const json = { items: [...'abcdefghijkl'].map((partition) => ({ queue, partition, payload: 1 })) };
+      const pushed = await client.request('POST', '/api/v1/push', { headers, json });
+      assert.equal(pushed.status, 201);
+      return pushed.headers['lanemq-shards'];
+    };
+    // Each shard has one tenant, so the fifth would go to shard 0.
+    const homes = [];
+    for (const _ of [0, ...further]) homes.push(await hintOf(crypto.randomUUID(), 'plain', false));
+    assert.deepEqual(homes, ['4', '3', '2', '1', '4']);
+    assert.equal(await hintOf(tenants[0], 'spread', true), '1-4');
+  });
+
   it('lists the three holders of each shard at every member, and no lag of the others', async () => {
     const expected = further.map((shard) =>
       cluster.brokers.flatMap((broker, i) => (onDisk(broker).includes(shard) ? `b${i + 1}` : [])),
