@@ -1,11 +1,13 @@
 /** Backups of members that each hold only some shards, and the recovery of their cluster when NATS has lost its data. */
 import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { type Peek, shardOfPartition } from '@lanemq/protocol';
+import { type ClusterMembers, type Peek, shardOfPartition } from '@lanemq/protocol';
 import type { BrokerProcess } from '../support/broker-process.ts';
+import { eventually } from '../support/clock.ts';
 import { BrokerCluster } from '../support/cluster/broker-cluster.ts';
 import { lanemq } from '../support/cluster/lanemq-command.ts';
 import { withoutNats } from '../support/cluster/nats-servers.ts';
@@ -35,16 +37,30 @@ async function read({ client }: BrokerProcess, queue: string): Promise<unknown[]
   return pages.flatMap(({ body }) => body.records ?? []).map(({ data }) => data);
 }
 
-const shardOfName = (name: string): number => shardOfPartition(Buffer.from(name), 0, name.length, 3, '');
+const further = [1, 2];
+const holds = ({ dataFolder }: BrokerProcess, shard: number): boolean =>
+  existsSync(join(dataFolder, `shards/${shard}/segments`));
+const shardOfName = (name: string): number =>
+  further[shardOfPartition(Buffer.from(name), 0, name.length, further.length)];
 const pushed = (...rounds: string[]): string[] => names.flatMap((name) => rounds.map((round) => `${name} ${round}`));
 
 test('a cluster is rebuilt from backups that each lack shards', { skip: withoutNats }, async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'lanemq-partial-'));
   t.after(() => rm(folder, { recursive: true }));
-  const cluster = await BrokerCluster.start({ brokers: 3, shards: 3 });
+  const cluster = await BrokerCluster.start({ brokers: 5, shards: 3 });
   t.after(() => cluster.dispose());
   const { brokers, nats } = cluster;
-  const [a, b, c] = brokers;
+  const isPlaced = async (): Promise<boolean> => {
+    const { body } = await brokers[0].operator.request<ClusterMembers>('GET', '/api/v1/raft/members');
+    return (
+      body.placement?.moves.length === 0 &&
+      brokers.every((broker) => further.some((shard) => holds(broker, shard))) &&
+      further.every((shard) => brokers.filter((broker) => holds(broker, shard)).length === 3)
+    );
+  };
+  await eventually(isPlaced, 120_000, 'each further shard is on three members');
+  const [a, b] = brokers.filter((broker) => !holds(broker, 2));
+  const [c] = brokers.filter((broker) => holds(broker, 2));
   await spread(a, 'events');
   await spread(a, 'gone');
   await push(a, 'events', '1');
@@ -57,7 +73,6 @@ test('a cluster is rebuilt from backups that each lack shards', { skip: withoutN
   await a.client.deleteQueue('gone');
   for (const broker of brokers) await broker.stop();
   for (const shard of [0, 1, 2]) await nats.administer((api) => api.streams.delete(`lanemq-${shard}`));
-  await rm(join(a.dataFolder, 'shards/2'), { recursive: true });
   const create = `cluster create --assume-sync --replicas 1 --shards 3 --cluster ${nats.addresses.join()} --data`;
   const note = await readFile(join(a.dataFolder, 'cluster.json'), 'utf8');
   await expect(1, /lacks shard 2/, `${create} ${a.dataFolder}`);
@@ -73,6 +88,7 @@ test('a cluster is rebuilt from backups that each lack shards', { skip: withoutN
   for (let run = 0; run < 2; run++) await expect(0, /seeded shards: 2/, `${create} ${b.dataFolder}`);
   await expect(0, /was created/, `${create} ${a.dataFolder}`);
   await cluster.mend();
+  await eventually(isPlaced, 120_000, 'the replicas are back on their members');
   const inOld = (text: string): boolean => shardOfName(text.split(' ')[0]) === 2;
   assert.deepEqual(
     await read(c, 'events'),

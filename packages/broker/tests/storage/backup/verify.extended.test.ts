@@ -1,6 +1,6 @@
 /** The offline tools on a real directory with sorted packs. */
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, before, it } from 'node:test';
@@ -64,6 +64,16 @@ it('are verified, backed up and restored', async () => {
   await backUp({ dataFolder, target }, watcher);
   await restoreBackup([target], restored, watcher);
   assert.deepEqual((await delivered(restored)).sort(), all);
+});
+
+it('are left out of a backup if their member begins to delete the shard meanwhile', async () => {
+  const [dataFolder, target] = [sample(), newDirectory()];
+  for (const shard of [1, 2]) cpSync(sample(), join(dataFolder, `shards/${shard}`), { recursive: true });
+  // The last shard is copied first.
+  const status = (): void => void mkdirSync(join(dataFolder, 'shards/2/unfinished'), { recursive: true });
+  await backUp({ dataFolder, target }, { ...watcher, status });
+  assert.deepEqual(readdirSync(join(target, 'shards')), ['1']);
+  assert.deepEqual(JSON.parse(readFileSync(join(target, 'backup.json'), 'utf8')).shards, [1]);
 });
 
 const at = (path: string, kind: number, index = 0): number => machine.frames(path, kind)[index].at + 40;
