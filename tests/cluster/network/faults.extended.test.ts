@@ -1,6 +1,7 @@
 /**
- * An SDK load on three hosts under real network faults. The soak prints and bounds the pauses. It runs every scenario, but of those that
- * combine two faults with a spread queue only the ones whose survivors cannot reach each other while NATS is healthy.
+ * An SDK load on three or five hosts under real network faults. The soak prints and bounds the pauses. It runs every scenario, but of those that
+ * combine two faults with a spread queue only the ones whose survivors cannot reach each other while NATS is healthy, and with moving
+ * replicas only those of an isolated leader.
  *
  *   LANEMQ_TEST_NETWORK_SCENARIOS     a regular expression that selects scenarios by name
  *   LANEMQ_TEST_NETWORK_CONCURRENCY   clusters that run at the same time (default 2)
@@ -24,8 +25,8 @@ import { type Histories, notLinearizable } from './porcupine.ts';
 import type { Result } from './run-scenario.ts';
 import { keepsDisruptingNats, scenarios } from './scenarios.ts';
 
-const inCi = '^(leader isolated|bridge through leader|spread, client cut from follower)$';
-const inSoak = '^(?!spread, .* \\+ )|cut from peers';
+const inCi = '^(leader isolated|bridge through leader|spread, client cut from follower|moving, leader isolated)$';
+const inSoak = '^(?!(spread|moving), .* \\+ )|^spread.*cut from peers|^moving, leader isolated';
 const selected = new RegExp(process.env['LANEMQ_TEST_NETWORK_SCENARIOS'] ?? (slow ? inSoak : inCi));
 const concurrency = chooseCount('LANEMQ_TEST_NETWORK_CONCURRENCY', 2);
 const skip = process.env['CI'] === undefined && (withoutNamespaces() || withoutNats || without('go'));

@@ -18,10 +18,12 @@ export class Load {
   readonly errors: Record<string, number> = {};
   readonly #urls: readonly string[];
   readonly #timeoutMillis: number | undefined;
+  readonly #headers: Record<string, string>;
   readonly #running: Promise<void>[] = [];
   readonly #stop = new AbortController();
 
-  constructor(urls: readonly string[], timeoutMillis?: number) {
+  constructor(urls: readonly string[], timeoutMillis?: number, headers: Record<string, string> = {}) {
+    this.#headers = headers;
     this.#urls = urls;
     this.#timeoutMillis = timeoutMillis;
   }
@@ -36,6 +38,7 @@ export class Load {
     return new LaneClient({
       urls,
       loadBalancingStrategy,
+      headers: this.#headers,
       logger: null,
       handleSignals: false,
       ...timeout,

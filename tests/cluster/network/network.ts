@@ -1,5 +1,5 @@
 /**
- * Three hosts in network namespaces, joined to this process's namespace by a bridge. This process must itself run in new
+ * Hosts in network namespaces, joined to this process's namespace by a bridge. This process must itself run in new
  * network and PID namespaces (see `isolated`), so no packet can leave, and everything ends with it.
  */
 import assert from 'node:assert/strict';
@@ -11,8 +11,11 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { without } from '../../support/programs.ts';
 
+/** These run a NATS server and a broker. */
 export const hostNames = ['a', 'b', 'c'] as const;
-export type HostName = (typeof hostNames)[number];
+/** The further ones only run a broker, and only in some scenarios. */
+export const allHostNames = [...hostNames, 'd', 'e'] as const;
+export type HostName = (typeof allHostNames)[number];
 export type Party = HostName | 'client';
 
 export const ports = { broker: 6632, nats: 4222, natsRoutes: 6222, natsMonitor: 8222 } as const;
@@ -35,7 +38,7 @@ export function withoutNamespaces(): string | false {
   return without('ip') || without('nft') || (status !== 0 && 'cannot create network namespaces: this needs root');
 }
 
-const numberOf = (party: Party): number => ['client', ...hostNames].indexOf(party) + 1;
+const numberOf = (party: Party): number => ['client', ...allHostNames].indexOf(party) + 1;
 
 export const addressOf = (party: Party): string => `10.0.0.${numberOf(party)}`;
 /** A second address, which no fault affects. */
@@ -53,13 +56,13 @@ export class Network {
   /** A process in each namespace. */
   readonly #pids = new Map<Party, number>([['client', process.pid]]);
 
-  static async create(): Promise<Network> {
+  static async create(hosts: readonly HostName[]): Promise<Network> {
     assert.deepEqual([process.pid, networkInterfaces()], [1, {}], 'this process must run in new namespaces');
     releaseTestVolumes();
     const network = new Network();
     await network.#run('client', ['ip', 'link', 'add', 'eth0', 'type', 'bridge']);
     await network.#configure('client');
-    for (const host of hostNames) {
+    for (const host of hosts) {
       const holder = spawn('unshare', ['--net', 'sh', '-c', 'echo; exec sleep infinity']);
       await once(holder.stdout, 'data');
       network.#pids.set(host, holder.pid as number);

@@ -14,7 +14,7 @@ import { auditEphemeral, startEphemeralLoad } from './ephemeral-load.ts';
 import { startFeedLoad } from './feed-load.ts';
 import { startKeyLoad } from './key-load.ts';
 import { Load } from './load.ts';
-import { type HostName, hostNames, Network } from './network.ts';
+import { allHostNames, type HostName, hostNames, Network } from './network.ts';
 import { electionsIn, longestPause, type Pause } from './pauses.ts';
 import type { Histories } from './porcupine.ts';
 import { QueueLoad } from './queue-load.ts';
@@ -35,20 +35,26 @@ const stepTimeoutMs = 55_000;
 const endlessMs = 60_000;
 /** Least duration of each step. In the soak, a fault outlasts every timer that it starts. */
 const durationMs = { fault: sized(0, 12_000), signal: sized(0, 6000), healed: sized(0, 4000) };
+const moveEveryMs = 4000;
 /** By their hashes, one for each pair of an owner and its substitute. */
 const ephemeralQueues = ['e0', 'e1', 'e3', 'e4', 'e5', 'e12'];
 
 const [name, folder] = process.argv.slice(2);
 const scenario = scenarios.find((each) => each.name === name) as Scenario;
-const urls = hostNames.map(brokerUrlOf);
-const network = await Network.create();
+const hosts = scenario.isPlaced ? allHostNames : hostNames;
+const urls = hosts.map(brokerUrlOf);
+const network = await Network.create(hosts);
 const site = new Site(
   network,
   folder,
-  slow ? [] : ['--cluster-hold-ms', String(endlessMs), '--request-timeout-ms', String(endlessMs)],
+  [
+    ...(slow ? [] : ['--cluster-hold-ms', String(endlessMs), '--request-timeout-ms', String(endlessMs)]),
+    ...['--trust-tenant-header', 'true'],
+  ],
   scenario.isSpread ? hostNames.length : 1,
 );
-const load = new Load(urls, slow ? undefined : endlessMs);
+const tenant = scenario.isPlaced ? { 'x-queen-tenant': '7e7a2700-0000-4000-8000-000000000001' } : {};
+const load = new Load(urls, slow ? undefined : endlessMs, tenant);
 /** The leader of each term of the first shard. */
 const terms = new Map<number, HostName>();
 let faultAtMs = 0;
@@ -131,9 +137,30 @@ async function disturb({ drops, flapMs, signal, signalled }: Scenario): Promise<
   if (signal === 'SIGSTOP') await site.signalBroker(victim, 'SIGCONT');
 }
 
+/** Takes the replicas from one member after the other, without waiting for the last moves, until the signal fires. */
+async function keepMoving(signal: AbortSignal): Promise<void> {
+  for (let i = 0; !signal.aborted; i++) {
+    const placement = await site.rebalance(hosts[i % hosts.length]);
+    step(`moves: ${JSON.stringify(placement?.moves)}`);
+    await passed(moveEveryMs);
+    assert.ok(Math.min(...site.copies()) >= 3, `a shard has lost a copy: ${site.copies()}`);
+  }
+}
+
+async function settleMoves(): Promise<void> {
+  const isSettled = async (): Promise<boolean> => (await passed(500).then(() => site.rebalance()))?.moves.length === 0;
+  await eventually(isSettled, stepTimeoutMs, 'no replica is moving');
+  assert.deepEqual(site.copies(), [3, 3]);
+}
+
 await site.start(scenario.leader ?? 'b');
+if (scenario.isPlaced) {
+  for (const host of hosts.slice(hostNames.length)) site.startBroker(host);
+  await site.healthy();
+  await settleMoves();
+}
 step('started');
-const watching = Promise.all(hostNames.map(watch));
+const watching = Promise.all(hosts.map(watch));
 const histories = startKeyLoad(load, new SeededRandom(Number(process.env['LANEMQ_TEST_SEED'] ?? 1)));
 const queues = new QueueLoad(load);
 await queues.start(scenario.isSpread === true);
@@ -144,7 +171,18 @@ await eventually(() => site.spreadsEphemeralQueues(), stepTimeoutMs, 'every memb
 await works(0, 'before the fault');
 
 faultAtMs = performance.now();
+const calm = new AbortController();
+const moving = scenario.isPlaced && keepMoving(calm.signal);
 await disturb(scenario);
+if (moving) {
+  const deletions = /its data directory here is deleted/;
+  const hasMoved = async (): Promise<boolean> => (await site.loggedAtMs(deletions)).some((ms) => ms > faultAtMs);
+  await eventually(hasMoved, stepTimeoutMs, 'a replica has moved');
+  calm.abort();
+  await moving;
+  await site.healthy();
+  await settleMoves();
+}
 await site.healthy();
 await eventually(() => site.spreadsEphemeralQueues(), stepTimeoutMs, 'every member holds ephemeral queues again');
 await works(durationMs.healed, 'after the fault');

@@ -1,5 +1,5 @@
 /** The network faults. The NATS server on `a` leads the stream, `b` is the leader unless stated, and `c` follows. */
-import { type Drop, type HostName, hostNames, type Party, ports } from './network.ts';
+import { type Drop, allHostNames, type HostName, type Party, ports } from './network.ts';
 
 export interface Fault {
   readonly name: string;
@@ -21,9 +21,11 @@ export interface Scenario extends Fault {
   readonly signalled?: HostName;
   /** There are three shards, the queue is spread, and `leader` leads the first shard. Each other broker leads one more. */
   readonly isSpread?: boolean;
+  /** `d` and `e` have joined, the tenant lives in a further shard, and replicas move all the time. */
+  readonly isPlaced?: boolean;
 }
 
-const othersOf = (host: HostName): HostName[] => hostNames.filter((other) => other !== host);
+const othersOf = (host: HostName): HostName[] => allHostNames.filter((other) => other !== host);
 const between = (x: Party, y: Party, match = ''): Drop[] => [
   { from: x, to: y, match },
   { from: y, to: x, match },
@@ -85,7 +87,17 @@ function withSpreadQueue(scenario: Scenario): Scenario {
   return { ...scenario, name: `spread, ${name}`, isSpread: true, ...(isBridge && { unready: leader }) };
 }
 
-export const scenarios: readonly Scenario[] = [...withOneShard, ...withOneShard.map(withSpreadQueue)];
+function withMoves({ name, unready, ...scenario }: Scenario): Scenario {
+  // Who is cut off by a bridge depends on where the leaders are at the moment.
+  const isCertain = unready !== undefined && !name.startsWith('bridge');
+  return { ...scenario, name: `moving, ${name}`, isSpread: true, isPlaced: true, ...(isCertain && { unready }) };
+}
+
+export const scenarios: readonly Scenario[] = [
+  ...withOneShard,
+  ...withOneShard.map(withSpreadQueue),
+  ...withOneShard.map(withMoves),
+];
 
 /**
  * True if NATS can lose its leader again and again while the fault lasts. Behind a bridge, the end that hears no leader calls

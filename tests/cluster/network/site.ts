@@ -1,11 +1,11 @@
 /** A broker and a NATS server on each host, set up as in docs/operations/high-availability.md. */
 import { type ChildProcess, execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { openSync } from 'node:fs';
+import { existsSync, openSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import type { ClusterMembers, ClusterStatus, Health } from '@lanemq/protocol';
+import type { ClusterMembers, ClusterStatus, Health, Placement } from '@lanemq/protocol';
 import { connect } from '@nats-io/transport-node';
 import { brokerMain } from '../../support/broker-process.ts';
 import { passed, until } from '../../support/clock.ts';
@@ -129,11 +129,11 @@ export class Site {
       const health = await this.health(host);
       return health?.status === 200 && health.body.detail === '';
     };
-    for (const host of hostNames) await until(() => isHealthy(host), `${host} is healthy`);
+    for (const host of this.#brokers.keys()) await until(() => isHealthy(host), `${host} is healthy`);
   }
 
   brokerLogs(): Promise<string[]> {
-    return Promise.all(hostNames.map((host) => readFile(join(this.#folder, `broker-${host}.log`), 'utf8')));
+    return Promise.all(this.#brokers.keys().map((host) => readFile(join(this.#folder, `broker-${host}.log`), 'utf8')));
   }
 
   /** When any broker has logged such a line, by `performance.now()`. */
@@ -145,7 +145,25 @@ export class Site {
   async spreadsEphemeralQueues(): Promise<boolean> {
     await passed(200);
     const held = (host: HostName) => observe<{ ephemeralQueues: number }>(host, ports.broker, '/metrics');
-    return (await Promise.all(hostNames.map(held))).every((metrics) => Number(metrics?.body.ephemeralQueues) > 0);
+    const all = await Promise.all(this.#brokers.keys().map(held));
+    return all.filter((metrics) => Number(metrics?.body.ephemeralQueues) > 0).length >= hostNames.length;
+  }
+
+  /** Starts moves through any member that can. Resolves with null if none does. */
+  async rebalance(without?: HostName): Promise<Placement | null> {
+    const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify({ without }) };
+    for (const host of this.#brokers.keys()) {
+      const response = await observe<Placement>(host, ports.broker, '/api/v1/raft/rebalance', init);
+      if (response?.status === 200) return response.body;
+    }
+    return null;
+  }
+
+  /** The number of members that have each further shard on their disks. */
+  copies(): number[] {
+    const has = (host: HostName, shard: number) => existsSync(join(this.#folder, host, `shards/${shard}/segments`));
+    const hosts = [...this.#brokers.keys()];
+    return Array.from({ length: this.#shards - 1 }, (_, i) => hosts.filter((host) => has(host, i + 1)).length);
   }
 
   /** The output of `lanemq cluster status`, if it fails. */

@@ -8,10 +8,7 @@
  * A replica begins as `held` if its directory has data. routing/replicas/keeper.ts decides everything else.
  */
 import type { ReadableDisk } from '../platform/ports/mod.ts';
-import { leaves } from './member.ts';
-
-/** A directory without any of these has nothing of a replica. */
-const replicaNames: ReadonlySet<string> = new Set(['cluster.json', 'segments', 'unfinished']);
+import { leaves, unfinishedCopy } from './member.ts';
 
 export interface ReplicaParts {
   readonly disk: Pick<ReadableDisk, 'list'>;
@@ -39,7 +36,8 @@ export class Replica {
 
   /** Precedes each opening of the directory. Rejects if the disk fails, and when this broker stops. */
   async whenHeld(): Promise<void> {
-    if (this.isHeld === null) this.#set((await this.#parts.disk.list('')).some((name) => replicaNames.has(name)));
+    const hasData = this.isHeld ?? (await this.#hasData());
+    if (this.isHeld === null) this.#set(hasData);
     if (this.#dropped !== null) {
       await this.#parts.erase();
       this.#set(false);
@@ -53,8 +51,14 @@ export class Replica {
     }
   }
 
+  async #hasData(): Promise<boolean> {
+    const { disk } = this.#parts;
+    const names = await disk.list('');
+    return names.includes('cluster.json') || names.includes(unfinishedCopy) || (await disk.list('segments')).length > 0;
+  }
+
   hold(): void {
-    if (this.isHeld === false && !this.#isLeaving) this.#set(true);
+    if (!this.isHeld && !this.#isLeaving) this.#set(true);
     this.#wake();
   }
 

@@ -96,7 +96,8 @@ export interface ClusterParts
 
 /** What a further shard knows of the whole cluster, from the first shard. */
 export interface Standing {
-  readonly isInMinority: boolean;
+  /** Missing until the first shard has told. */
+  readonly isInMinority?: boolean;
   /** The most shards that any member holds. They share its memory and its budget for tiered storage. */
   readonly heldMax: number;
 }
@@ -166,7 +167,7 @@ export class ClusterSide implements ClusterView {
     this.#trimTimer.unref();
     this.#measureTimer = setInterval(() => void this.#measure(rule), Math.min(measureMs, stepMs));
     this.#measureTimer.unref();
-    this.standing = { isInMinority: false, heldMax: config.shards };
+    this.standing = { heldMax: config.shards };
     const replicaParts = { disk: parts.disk, erase: () => this.#erase(), changed: () => this.#heldChanged() };
     this.replica = parts.shard === 0 ? null : new Replica(replicaParts);
     this.member = new ClusterMember({
@@ -185,7 +186,7 @@ export class ClusterSide implements ClusterView {
       // The stored heartbeats of the first shard show on behalf of all whether NATS works.
       ...(parts.shard > 0 && { mayQuiesce: () => this.#mayQuiesce(config.clusterLeaseMs) }),
       mayClaim: () => this.#mayDecide && this.#lackedShards === 0 && !this.#isResting && !this.#awaitsHalt(),
-      isInMinority: () => (parts.shard === 0 ? this.isInMinority : this.standing.isInMinority),
+      isInMinority: () => (parts.shard === 0 ? undefined : this.standing.isInMinority) ?? this.isInMinority,
     });
     this.#replacedLog = new ReplacedLog(parts, parts.disk, this.self.node);
     this.#checkLogLater();

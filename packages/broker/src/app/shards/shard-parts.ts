@@ -107,8 +107,9 @@ export class ShardParts {
   /** @param cluster null = the broker runs alone */
   host(cluster: ClusterSide | null): ShardHost {
     const { folder, cipher } = this;
-    const { scheduler, fatal, say } = this.#setup;
+    const { identity, scheduler, fatal, say } = this.#setup;
     return {
+      identity,
       clock: this.#clock,
       calendar: new CronCalendar(),
       scheduler,

@@ -149,7 +149,7 @@ async function serve(
   const shard = new Shard(store, host, shardOptions(config, parts.heldMax));
   // Before anything is awaited, because the shard may become the leader meanwhile.
   member?.begin(shard);
-  const opened = member && firstOpening(member.side, shard);
+  const opened = member && firstOpening(member.side);
   const { answerMemory, askedPorts, askingPorts, instance, openConnections } = order;
   const options: HttpOptions = {
     ...httpOptions(config, parts.cipher, { version, instance, log }),
@@ -206,10 +206,11 @@ async function serve(
   return obey;
 }
 
-/** Resolves with the shard's identity, without which this thread can neither read nor write IDs. The shard keeps it from then on. */
-function firstOpening({ member }: ClusterSide, shard: Shard): Promise<BrokerIdentity> {
+/** Resolves when the replica is open, which keeps the thread busy, or when it turns out that this broker has none. */
+function firstOpening(side: ClusterSide): Promise<void> {
   return new Promise((resolve) => {
-    member.onOpened = () => resolve(shard.identity);
+    side.member.onOpened = () => resolve();
+    side.watch(() => side.isHeld || resolve());
   });
 }
 

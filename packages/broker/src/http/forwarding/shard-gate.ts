@@ -42,7 +42,6 @@ export class ShardGate implements OtherShards {
   readonly #services: Services;
   readonly #routing: Routing;
   readonly #threads: Introductions;
-  readonly #opened = new Set<number>();
 
   /** @param directory null = standalone */
   constructor(services: Services, routing: Routing, directory: TenantDirectory | null, threads: Introductions) {
@@ -122,9 +121,9 @@ export class ShardGate implements OtherShards {
       return report;
     };
     const reports = this.#routing.map.further.map(async (shard) => {
-      // In a cluster, a shard listens, and has something to report, from its first opening on.
-      if (cluster === null || cluster.owners[shard].view.facts().epoch > 0) this.#opened.add(shard);
-      const isOpen = this.#opened.has(shard);
+      // In a cluster, the thread starts once shard 0 is open. A shard without a replica may still count its thread's requests.
+      const view = cluster?.owners[shard].view;
+      const isOpen = view === undefined || view.facts().epoch > 0 || (kind === 'report' && !view.isHeld);
       const report = isOpen ? await inTime(callThread(router.transports[shard], kind, null).then(count)) : null;
       const figures = kind === 'report' ? (report as ShardReport | null) : null;
       const health = report?.health ?? (isOpen ? silent : notOpen);

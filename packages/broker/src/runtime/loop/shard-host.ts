@@ -1,5 +1,5 @@
 import { limits, type TenantQuota } from '@lanemq/protocol';
-import { type BrokerState, noQuota } from '../../core/mod.ts';
+import { type BrokerIdentity, type BrokerState, noQuota } from '../../core/mod.ts';
 import type { Feature, Siblings } from '../../engine/mod.ts';
 import type { Calendar, Clock, Memory, PayloadCipher, Scheduler, SeriesFile } from '../../platform/ports/mod.ts';
 import type { EphemeralSettings } from '../ephemeral/options.ts';
@@ -46,6 +46,8 @@ export interface ShardOptions {
 
 /** The process that a shard runs in. */
 export interface ShardHost {
+  /** Of a further shard, which can then route requests without a replica. */
+  readonly identity?: BrokerIdentity | undefined;
   readonly clock: Clock;
   readonly calendar: Calendar;
   readonly scheduler: Scheduler;

@@ -30,9 +30,8 @@ import type {
   PushOutcome,
   Refusal,
   RolledBack,
-  Timeline,
 } from '../../core/mod.ts';
-import { requestLimits } from '../../core/mod.ts';
+import { requestLimits, Timeline } from '../../core/mod.ts';
 import type {
   Caller,
   Cancel,
@@ -374,6 +373,9 @@ export class Shard implements Engine {
     if (this.#session !== null) return this.#session.state;
     const state = this.#host.replica?.();
     if (state !== undefined) this.#replicated = { identity: state.identity, timeline: state.timeline };
+    // Times from other shards are only converted to stamps and back, so without a replica any timeline will do.
+    const { identity } = this.#host;
+    if (identity !== undefined) this.#replicated ??= { identity, timeline: new Timeline() };
     return this.#replicated ?? this.session.state;
   }
 

@@ -56,6 +56,8 @@ export interface ClusterOptions {
   /** Bytes that stay in the shared log when it is trimmed; null = it never is. */
   readonly keepBytes: number | null;
   readonly faults: ClusterFaults;
+  /** If present, three of the brokers hold the shard, and others are chosen at about this interval. See replica-moves.ts. */
+  readonly moveEveryMs?: number;
   /** If present, the brokers share a faulty bucket. */
   readonly tier?: { readonly localBytes: number; readonly keepMs: number };
 }

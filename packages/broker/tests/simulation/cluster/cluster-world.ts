@@ -31,6 +31,7 @@ import type { ClusterFaults, ClusterOptions } from './cluster-options.ts';
 import { runEntityRounds } from './entity-client.ts';
 import { runJobRounds } from './job-client.ts';
 import { type Call, runPartitionRounds } from './partition-client.ts';
+import { keptShardOf, ReplicaMoves } from './replica-moves.ts';
 
 const { pipelinedBytesMin } = ownerLimits;
 
@@ -43,6 +44,8 @@ export interface ClusterReport {
   readonly takeOvers: number;
   /** Times that a broker needed a copy of another one's folder. */
   readonly copies: number;
+  /** Times that a broker deleted a complete replica. */
+  readonly drops: number;
   /** Objects that were deleted from the bucket after their use. */
   readonly deletedObjects: number;
   readonly virtualMs: number;
@@ -96,6 +99,7 @@ class ClusterWorld {
   readonly #audit = new ClusterAudit();
   readonly #bucket: SimulatedBucket;
   readonly #tierAudit: TierAudit;
+  readonly #moves: ReplicaMoves | null;
   readonly #trace = new Trace();
   readonly #reader = new BlockReader();
   #starts = 0;
@@ -120,6 +124,9 @@ class ClusterWorld {
     this.#disks = Array.from({ length: brokers }, (_, i) => this.#emptyDisk(seed + i));
     this.#bucket = new SimulatedBucket(scheduler, seed);
     this.#tierAudit = new TierAudit(this.#bucket, options.tier?.keepMs ?? 0);
+    const { moveEveryMs } = options;
+    const listener = { note: (text: string) => this.#note(text), fail: (error: Error) => this.#fail(error) };
+    this.#moves = moveEveryMs ? new ReplicaMoves(scheduler, seed, brokers, moveEveryMs, listener) : null;
   }
 
   #emptyDisk(seed: number): SimulatedDisk {
@@ -158,6 +165,7 @@ class ClusterWorld {
       counts: this.#audit.counts,
       takeOvers: this.#takeOvers,
       copies: this.#copies,
+      drops: this.#moves?.drops ?? 0,
       deletedObjects: this.#tierAudit.deleted,
       virtualMs: this.#scheduler.nowMs,
       events: this.#trace.last(),
@@ -221,6 +229,7 @@ class ClusterWorld {
         plain: this.#plain,
         mayQuiesce: idles ? () => true : undefined,
         compresses: seed % 2 === 1,
+        isPlaced: this.#moves !== null,
         diskOf: (url) => this.#diskOf(url),
         refuses: (url) => refusing === 'all' || (refusing === 'dead' && !this.#processes[Number(url.at(-1))].isAlive),
       },
@@ -240,8 +249,13 @@ class ClusterWorld {
       },
     });
     this.#processes[i] = process;
+    this.#moves?.start(i, keptShardOf(process), process);
     this.#note(`node-${i} starts`);
     process.start().catch((error: Error) => this.#fail(new Violation(`node-${i} does not start: ${error.stack}`)));
+  }
+
+  get #holders(): SimulatedProcess[] {
+    return this.#processes.filter(({ replica }) => replica?.isHeld !== false);
   }
 
   /** Makes the bucket faulty until the world heals, and audits it. */
@@ -269,7 +283,7 @@ class ClusterWorld {
 
   async #settleBucket(): Promise<void> {
     const unsettled = (): string =>
-      this.#tierAudit.unsettled(this.#processes.flatMap(({ member }) => member?.store ?? []));
+      this.#tierAudit.unsettled(this.#holders.flatMap(({ member }) => member?.store ?? []));
     if (!(await this.#pass(() => unsettled() === '', 200_000))) throw new Violation(unsettled());
   }
 
@@ -308,7 +322,7 @@ class ClusterWorld {
     const readers = this.#processes.map((process, i): TrimReader => {
       if (process.answers) this.#heard[i] = { place: process.member?.keptPlace ?? 0, atMs: nowMs };
       const { place, atMs } = this.#heard[i] ?? { place: 0, atMs: 0 };
-      return { place, isLive: nowMs - atMs <= liveMs };
+      return { place, isLive: nowMs - atMs <= liveMs && process.replica?.isHeld !== false };
     });
     const owner = this.#newest;
     if (owner?.answers !== true || owner.shard?.isServing !== true || owner.connection === null) return;
@@ -609,6 +623,7 @@ class ClusterWorld {
   async #heal(): Promise<string> {
     this.#note('healing');
     this.#isHealed = true;
+    this.#moves?.settle();
     Object.assign(this.#log.faults, { delayMsMax: 1, lossShare: 0, lateShare: 0 });
     // Processes wake up, connections and the log come back, dead brokers start.
     await this.#pass(() => false, 35_000);
@@ -618,12 +633,14 @@ class ClusterWorld {
     this.#isOver = true;
     await this.#pass(() => false, 45_000);
     // On a slow disk a copy of many small segments takes minutes.
-    if (!(await this.#pass(() => this.#processes.every(({ member }) => member?.store != null), copyMsMax)))
+    if (!(await this.#pass(() => this.#holders.every(({ member }) => member?.store != null), copyMsMax)))
       throw new Violation(`a broker has no data folder ${copyMsMax} ms after all faults ended`);
+    if (this.#moves !== null && !(await this.#pass(() => this.#moves?.isSettled === true, copyMsMax)))
+      throw new Violation(`the replicas are not where they should be ${copyMsMax} ms after all faults ended`);
     await this.#pass(() => false, 10_000);
     const owners = this.#processes.filter(({ shard }) => shard?.isServing === true);
     if (owners.length !== 1) throw new Violation(`${owners.length} brokers think that they decide`);
-    const hashes = await Promise.all(this.#processes.map(({ member }) => this.#hashOf(member?.store ?? null)));
+    const hashes = await Promise.all(this.#holders.map(({ member }) => this.#hashOf(member?.store ?? null)));
     if (new Set(hashes).size !== 1) throw new Violation(`the states differ: ${hashes.join(', ')}`);
     if (this.#options.tier !== undefined) await this.#settleBucket();
     await this.#readAll();

@@ -6,6 +6,7 @@
 
 import type { ClusterParts, ClusterSide } from '../../../src/app/cluster/cluster-side.ts';
 import { ClusterMember } from '../../../src/cluster/member.ts';
+import { Replica } from '../../../src/cluster/replica.ts';
 import { createHasher, type Hasher, packZstd, unpackWholeZstd } from '../../../src/codec/mod.ts';
 import type { BrokerIdentity } from '../../../src/core/mod.ts';
 import { allMembersHave, awaitsMembers, type Siblings } from '../../../src/engine/mod.ts';
@@ -44,7 +45,7 @@ import type { LogOptions } from '../../../src/storage/segments/log-options.ts';
 import { readSegment } from '../../../src/storage/segments/log-reader.ts';
 import { buildSidecar, buildSidecarOf, type VisitSegment } from '../../../src/storage/sidecars/sidecar-build.ts';
 import type { SimulatedBucket } from './simulated-bucket.ts';
-import { copySimulatedFolder } from './simulated-copy.ts';
+import { copySimulatedFolder, eraseSimulatedFolder } from './simulated-copy.ts';
 import type { SimulatedDisk } from './simulated-disk.ts';
 import type { SimulatedRandom } from './simulated-random.ts';
 import type { SimulatedScheduler } from './simulated-scheduler.ts';
@@ -85,6 +86,8 @@ export interface ProcessHost {
     readonly node: string;
     readonly plain: Hasher;
     readonly mayQuiesce?: (() => boolean) | undefined;
+    /** The broker has a replica only while `replica` is told to hold one. */
+    readonly isPlaced?: boolean;
     /** Default: only with `sideOf`. */
     readonly compresses?: boolean;
     /** The disk of the broker with this URL. Throws when the broker does not answer. */
@@ -126,6 +129,7 @@ export class SimulatedProcess {
   readonly member: ClusterMember | null;
   /** The way to the shared log. */
   readonly connection: SimulatedConnection | null;
+  replica: Replica | undefined;
   #side: ClusterSide | null = null;
   #shard: Shard | null = null;
   #store: Store | null = null;
@@ -175,6 +179,7 @@ export class SimulatedProcess {
       refuses,
       sideOf,
       mayQuiesce,
+      isPlaced,
       compresses = sideOf !== undefined,
     }: NonNullable<ProcessHost['cluster']>,
     shared: SharedLog,
@@ -198,8 +203,14 @@ export class SimulatedProcess {
     };
     this.#side = sideOf?.({ ...parts, shard: 0 }) ?? null;
     if (this.#side !== null) return this.#side.member;
+    const erase = (): Promise<void> => {
+      this.member?.forgetFolder();
+      return this.#folder.discard(() => eraseSimulatedFolder(disk));
+    };
+    if (isPlaced) this.replica = new Replica({ disk, erase, changed: () => undefined });
     return new ClusterMember({
       ...parts,
+      replica: this.replica,
       options: {
         node,
         url: `http://${node}`,
@@ -294,6 +305,7 @@ export class SimulatedProcess {
 
   /** Stops in order: everything is answered, the log is marked as closed. */
   async stop(): Promise<void> {
+    this.replica?.leave();
     this.member?.leave();
     await this.#shard?.stop();
     await this.#background.close();

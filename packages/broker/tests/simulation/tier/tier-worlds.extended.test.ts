@@ -31,11 +31,11 @@ function tieredCluster(seed: number): ClusterOptions {
 }
 
 /** With two inputs per object, a range takes several, whose boundaries the other members lack. */
-async function runTiered(seed: number) {
+async function runTiered(seed: number, more: Partial<ClusterOptions> = {}) {
   const limits = objectLimits as { inputs: number };
   const { inputs } = limits;
   if (seed % 2 === 1) limits.inputs = 2;
-  return runCluster(tieredCluster(seed)).finally(() => {
+  return runCluster({ ...tieredCluster(seed), ...more }).finally(() => {
     limits.inputs = inputs;
   });
 }
@@ -65,6 +65,16 @@ describe('with tiered storage', () => {
       deleted += deletedObjects;
     }
     assert.ok(deleted > 0);
+  });
+
+  it('also while its replicas move', async () => {
+    let drops = 0;
+    for (const seed of firstSeeds(1, 20)) {
+      const { failure, events, ...counts } = await runTiered(seed, { brokers: 5, moveEveryMs: 8000 });
+      assert.equal(failure, null, `seed ${seed}: ${failure?.stack}\n${events.slice(-60).join('\n')}`);
+      drops += counts.drops;
+    }
+    assert.ok(drops > 0);
   });
 
   for (const [name, plant] of Object.entries(bugs)) {
