@@ -89,8 +89,6 @@ type ReadNote = Required<Pick<Membership, 'mark' | 'sequence' | 'key'>>;
 
 const nobody: Ownership = { owner: null, isSelf: false };
 
-export const leaves = (): OwnerMoved => new OwnerMoved('this broker leaves the cluster');
-
 /** The folder or the log does not fit into this cluster; an operator must look. */
 export class NoMember extends Error {
   readonly code = 'ENOMEMBER';
@@ -153,7 +151,7 @@ export class ClusterMember {
     });
     try {
       const membership = this.#membership;
-      if (this.#isGoing || membership === null) throw leaves();
+      if (this.#isGoing || membership === null) throw this.#gone;
       const self = {
         node: options.node,
         url: options.url,
@@ -370,10 +368,14 @@ export class ClusterMember {
     return this.#isLeaving || this.#parts.replica?.isDropping === true;
   }
 
+  get #gone(): OwnerMoved {
+    return new OwnerMoved(this.#isLeaving ? 'this broker leaves the cluster' : 'the replica is not open');
+  }
+
   /** Makes `open` reject. */
   stopFollowing(): void {
     this.#stopJoining();
-    this.#follower?.stop(leaves());
+    this.#follower?.stop(this.#gone);
   }
 
   /** The folder is about to be emptied. */
@@ -459,7 +461,7 @@ export class ClusterMember {
   /** Rejects when this broker leaves: a log that cannot be read must not block its shutdown. */
   #readThrough(after: number, last: number, take: (place: number, frame: Uint8Array) => void): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#stopJoining = () => reject(leaves());
+      this.#stopJoining = () => reject(this.#gone);
       if (this.#isGoing) this.#stopJoining();
       else readThrough(this.#parts.shared, after, last, take).then(resolve, reject);
     });

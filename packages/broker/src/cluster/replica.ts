@@ -7,8 +7,8 @@
  *
  * A replica begins as `held` if its directory has data. routing/replicas/keeper.ts decides everything else.
  */
-import type { ReadableDisk } from '../platform/ports/mod.ts';
-import { leaves, unfinishedCopy } from './member.ts';
+import { OwnerMoved, type ReadableDisk } from '../platform/ports/mod.ts';
+import { unfinishedCopy } from './member.ts';
 
 export interface ReplicaParts {
   readonly disk: Pick<ReadableDisk, 'list'>;
@@ -44,7 +44,7 @@ export class Replica {
       this.keep();
     }
     while (!this.isHeld) {
-      if (this.#isLeaving) throw leaves();
+      if (this.#isLeaving) throw new OwnerMoved('this broker leaves the cluster');
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
       });

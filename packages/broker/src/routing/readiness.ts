@@ -69,7 +69,10 @@ export class Readiness {
     if (isSilent && node !== null) this.#owner.silent();
     const { sharedLog } = view.facts();
     // After a hand-over, a member does not read the shared log until it has opened its data again, which can take long.
-    const mayMissLeader = sharedLog === 'unreachable' || this.#time.nowMs() - this.#handedOverMs < handOverEveryMs;
+    const hasHandedOver = this.#time.nowMs() - this.#handedOverMs < handOverEveryMs;
+    // Without an open replica, it learns of a leader only from the other members.
+    const isBlind = this.#members.shards !== undefined && this.#owner.shard > 0 && this.facts === null;
+    const mayMissLeader = sharedLog === 'unreachable' || hasHandedOver || isBlind;
     if (sharedLog === 'receiving' ? isSilent : mayMissLeader && !this.#members.reachesMajority) this.#cutOff();
   }
 

@@ -52,7 +52,7 @@ export async function copyFromCluster(leaderUrl: string, order: CopyOrder): Prom
     try {
       return await withPeer(url, order, (peer) => copyPeerFolder(peer, order));
     } catch (error) {
-      if (signal.aborted) throw new OwnerMoved('this broker leaves the cluster');
+      if (signal.aborted) throw new OwnerMoved('the copy was stopped');
       const failure = `the copy from ${url} failed: ${(error as Error).message}`;
       log('warn', failure);
       failures.push(failure);
