@@ -30,6 +30,7 @@ import { longOperations } from './cases/long-operations.ts';
 import { manyPartitions } from './cases/many-partitions.ts';
 import { outbox } from './cases/outbox.ts';
 import { pendingTimers } from './cases/pending-timers.ts';
+import { placement } from './cases/placement.ts';
 import { python, pythonEnqueue } from './cases/python.ts';
 import { queen } from './cases/queen.ts';
 import { rememberedIds } from './cases/remembered-ids.ts';
@@ -123,5 +124,6 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   { ...baseline, name: 'baseline', summary: 'broker CPU beside the build in --baseline, with one shard and three' },
   { ...scopedTokens, name: 'grants', summary: 'broker CPU with a scoped token, beside a role' },
   { ...throughput, name: 'throughput', summary: 'CPU of a busy broker, cluster and SDK, beside --baseline' },
+  { ...placement, name: 'placement', summary: 'disk, memory and CPU of each broker: three brokers and six, 12 shards' },
   { ...scaling, name: 'scaling', summary: 'CPU by thread for a spread queue: one broker and three, 1 to 12 shards' },
 ];

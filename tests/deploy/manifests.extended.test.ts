@@ -103,6 +103,49 @@ for (const [base, replicas] of Object.entries({ single: [1], cluster: [3, 3] }))
   });
 }
 
+it('kubernetes/cluster scales from three brokers to six', { skip }, async (t) => {
+  const objects = kustomize(join(bases, 'cluster'));
+  const [set, natsSet] = ofKind(objects, 'StatefulSet');
+  ofKind(objects, 'ConfigMap').find(({ data }) => data.LANEMQ_DATA).data.LANEMQ_SHARDS = '3';
+  const brokers = podsOf(objects, { ...set, spec: { ...set.spec, replicas: 6 } });
+  const nats = podsOf(objects, natsSet);
+  const containers = new Containers([...brokers, ...nats].map(({ main }) => main.host));
+  t.after(() => containers.stop());
+  const start = async (pods: readonly Pod[]): Promise<void> => {
+    const run = async ({ init, main }: Pod): Promise<void> => {
+      for (const container of init) await containers.complete(container);
+      containers.start(main);
+    };
+    await Promise.all(pods.map(run));
+  };
+  const urls = brokers.map(({ main }) => `http://${containers.addressOf(main.host)}:6632`);
+  const exec = (line: string, env = {}) => {
+    const { main } = brokers[0];
+    return containers.complete({ ...main, command: line.split(' '), env: { ...main.env, ...env } });
+  };
+  await start([...nats, ...brokers.slice(0, 3)]);
+  await assertProbesPass(containers, set, brokers.slice(0, 3));
+  const token = (await exec('lanemq token create --data /data/lanemq --role admin --name me')).trim();
+  const lanemq = (words: string) =>
+    exec(`lanemq ${words}`, { LANEMQ_TOKEN: token, LANEMQ_URL: `http://${brokers[0].main.host}:6632` });
+  await lanemq('configure orders spread=true');
+  await assertServes(containers, urls.slice(0, 3), token);
+
+  await start(brokers.slice(3));
+  await assertProbesPass(containers, set, brokers);
+  await lanemq('cluster rebalance');
+  const rows = (await lanemq('cluster status'))
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line));
+  const holders = rows.filter(({ shard }) => shard > 0).map(({ nodeId }) => nodeId);
+  assert.deepEqual(
+    holders.sort(),
+    brokers.map((_, i) => `lanemq-${i}`),
+  );
+  await assertServes(containers, urls, token);
+});
+
 for (const base of readdirSync(bases)) {
   it(`kubernetes/${base} gives each StatefulSet its services and a disruption budget`, { skip }, () => {
     const objects = kustomize(join(bases, base));

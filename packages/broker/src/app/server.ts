@@ -9,7 +9,7 @@ import { SystemScheduler } from '../platform/system/system-scheduler.ts';
 import { refuseMissingShards, refuseTenantsElsewhere } from '../storage/backup/shard-folders.ts';
 import type { Say } from '../storage/folder/snapshots.ts';
 import { openAuthentication } from './authentication.ts';
-import { FurtherShards, firstShardOf } from './cluster/further-shards.ts';
+import { FurtherShards } from './cluster/further-shards.ts';
 import type { OpenSharedLog } from './cluster/open-shared-log.ts';
 import { rememberKey } from './key-check.ts';
 import { prepareFolder } from './prepare-folder.ts';
@@ -102,7 +102,7 @@ async function openStorage(start: Start, openSharedLog: OpenSharedLog): Promise<
   let shared: SharedLog | null = null;
   try {
     shared = isClustered ? await openSharedLog(config, 0, say) : null;
-    const cluster = shared && (await parts.join(shared, null));
+    const cluster = shared && (await parts.join(shared));
     // A member of a cluster opens the directory by itself, and follows.
     const store = cluster === null ? await parts.folder.open() : null;
     if (store !== null) {
@@ -114,7 +114,7 @@ async function openStorage(start: Start, openSharedLog: OpenSharedLog): Promise<
     const openConnections = threadsListen(config) ? options.openConnections : null;
     const forThreads = { config, location, instance, openConnections, answerMemory: options.answerMemory, timesUs };
     const threads = config.shards > 1 ? new ShardThreads({ ...forThreads, log, fail }) : null;
-    if (store !== null) await threads?.start(firstShardOf(store.state));
+    if (store !== null) await threads?.start(store.state.identity);
     const further = cluster && threads && new FurtherShards(cluster, threads, log, fail);
     return { parts, options, shared, cluster, store, authentication, threads, further };
   } catch (error) {

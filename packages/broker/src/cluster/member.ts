@@ -54,7 +54,7 @@ export interface MemberParts extends ClusterHost {
   readonly folder: KeptFolder;
   readonly options: MemberOptions;
   /** Identity with which this broker begins the shared log if that is empty; null = `lanemq cluster create` has begun it, and an empty one was lost. */
-  readonly beginsAs: BrokerIdentity | null;
+  beginsAs(): BrokerIdentity | null;
   /**
    * Replaces what the locked data folder holds by a copy of another broker's.
    *
@@ -474,7 +474,8 @@ export class ClusterMember {
 
   /** The ends of the shared log, which has a first frame afterwards if this broker may write that. Of several that try it, one succeeds. */
   async #beginLog(): Promise<SharedLogEnds> {
-    const { beginsAs, clock, plain, random, shared } = this.#parts;
+    const { clock, plain, random, shared } = this.#parts;
+    const beginsAs = this.#parts.beginsAs();
     const ends = await shared.ends();
     if (ends.last > 0 || beginsAs === null) return ends;
     await shared.append(0, beginHistory(clock, random, plain, beginsAs)).catch(() => undefined);

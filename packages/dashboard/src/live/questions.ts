@@ -1,6 +1,6 @@
 /** Questions that several views ask. */
 import type { Figures } from '@lanemq/client/operator';
-import type { DeadLetter, GroupRow, LaneRanking, QueueDetail, QueueRow, TierStatus } from '@lanemq/protocol';
+import type { ClusterMembers, DeadLetter, GroupRow, LaneRanking, QueueDetail, QueueRow } from '@lanemq/protocol';
 import { type Live, useLive } from './poller.ts';
 import { useUnscoped } from './rights.tsx';
 
@@ -24,9 +24,8 @@ export function useMetrics(): Live<{ readonly figures: Figures; readonly at: num
   return useUnscoped('metrics', async ({ admin }) => ({ figures: await admin.metrics(), at: performance.now() }));
 }
 
-/** Undefined without a bucket, and for a named tenant. */
-export function useTier(): TierStatus | undefined {
-  return useUnscoped('members', ({ admin }) => admin.getClusterMembers()).value.value?.tier;
+export function useCluster(): ClusterMembers | undefined {
+  return useUnscoped('members', ({ admin }) => admin.getClusterMembers()).value.value;
 }
 
 /** A queue without its partitions. */

@@ -4,7 +4,14 @@ import { useRef } from 'preact/hooks';
 import { accountLink, linkTo } from '../frame/place.ts';
 import { jobAdmin, jobsLink, useApplication, usePauses } from '../jobs/questions.ts';
 import { useLive } from '../live/poller.ts';
-import { useGroups, useMetrics, useNewestDeadLetters, useQueues, useStuckLanes, useTier } from '../live/questions.ts';
+import {
+  useCluster,
+  useGroups,
+  useMetrics,
+  useNewestDeadLetters,
+  useQueues,
+  useStuckLanes,
+} from '../live/questions.ts';
 import { Mark } from '../parts/mark.tsx';
 import { RowLink } from '../parts/row-link.tsx';
 import { Table } from '../parts/table.tsx';
@@ -59,10 +66,11 @@ function useNeeds(): Need[] | undefined {
   const newestDead = useNewestDeadLetters(queues ?? []).value.value ?? [];
   const health = useLive('health', ({ admin }) => admin.health()).value.value;
   const diskShare = Number(useMetrics().value.value?.figures['diskUsedRatio'] ?? 0);
-  const tierAlerts = useTier()?.alerts ?? [];
+  const cluster = useCluster();
+  const [tierAlerts, moves] = [cluster?.tier?.alerts ?? [], cluster?.placement?.moves ?? []];
   const jobs = useJobAlerts();
   if (queues === undefined || groups === undefined || rankings === undefined || jobs === undefined) return undefined;
-  const facts = { queues, groups, rankings, lagging, newestDead, diskShare, tierAlerts };
+  const facts = { queues, groups, rankings, lagging, newestDead, diskShare, tierAlerts, moves };
   return needsOf({ ...facts, ...jobs, detail: health?.detail ?? '', concerns: health?.concerns ?? [] });
 }
 

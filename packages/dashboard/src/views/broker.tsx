@@ -5,7 +5,7 @@ import { say } from '../frame/notices.tsx';
 import { linkTo } from '../frame/place.ts';
 import { signIn } from '../live/broker.ts';
 import { useLive } from '../live/poller.ts';
-import { useMetrics, useTier } from '../live/questions.ts';
+import { useCluster, useMetrics } from '../live/questions.ts';
 import { Allowed, useWhoAmI } from '../live/rights.tsx';
 import { ActionButton } from '../parts/action-button.tsx';
 import { Failure } from '../parts/failure.tsx';
@@ -25,7 +25,7 @@ function numbersIn(metrics: Metrics, before = ''): { readonly name: string; read
 }
 
 function TieredStorage() {
-  const tier = useTier();
+  const tier = useCluster()?.tier;
   if (tier === undefined) return null;
   return (
     <section class="table" aria-label="Tiered storage">
@@ -44,6 +44,38 @@ function TieredStorage() {
         <Figure name="Failed requests" value={count(tier.errors)} />
       </dl>
     </section>
+  );
+}
+
+function Shards() {
+  const { shards, placement } = useCluster() ?? {};
+  if (shards === undefined) return null;
+  const moveOf = (shard: number): string => {
+    const { from = [], to = [] } = placement?.moves.find((move) => move.shard === shard) ?? {};
+    const steps = [to.length > 0 && `copy to ${to.join(', ')}`, from.length > 0 && `delete from ${from.join(', ')}`];
+    return steps.filter(Boolean).join(', then ');
+  };
+  return (
+    <Table
+      title="Shards"
+      rows={shards}
+      keyOf={({ shard }) => String(shard)}
+      columns={[
+        { name: 'Shard', cell: ({ shard }) => shard },
+        { name: 'Leader', cell: ({ leaderId }) => leaderId ?? 'none' },
+        {
+          name: 'Replicas',
+          kind: 'text',
+          cell: ({ members }) =>
+            members
+              .map(({ nodeId, reachable }) => (reachable ? nodeId : `${nodeId} (down)`))
+              .sort()
+              .join(', '),
+        },
+        { name: 'Pending', cell: ({ shard }) => moveOf(shard) },
+      ]}
+      empty=""
+    />
   );
 }
 
@@ -99,6 +131,7 @@ export function BrokerView() {
         <Figure name="Leases" value={shown('leases', count)} />
         <Figure name="Connections" value={shown('http.openConnections', count)} />
       </dl>
+      <Shards />
       <TieredStorage />
       <Table
         title="All metrics"

@@ -8,6 +8,7 @@ import type {
   LaneRanking,
   LaneStanding,
   QueueRow,
+  ReplicaMove,
 } from '@lanemq/protocol';
 import { defaultGroupName } from '@lanemq/protocol';
 import { groupLink, laneLink, linkTo, queueLink } from '../frame/place.ts';
@@ -44,6 +45,7 @@ interface Facts {
   /** Used share of the disk, from 0 to 1. */
   readonly diskShare: number;
   readonly tierAlerts: readonly string[];
+  readonly moves?: readonly ReplicaMove[];
   /** What the broker reports about itself; '' = nothing. */
   readonly detail: string;
   readonly concerns: NonNullable<Health['concerns']>;
@@ -185,6 +187,14 @@ function tier({ tierAlerts }: Facts): Need[] {
   ];
 }
 
+function replicas({ moves = [] }: Facts): Need[] {
+  const lacking = moves.filter(({ to }) => to.length > 0);
+  if (lacking.length === 0) return [];
+  const members = [...new Set(lacking.flatMap(({ to }) => to))].join(', ');
+  const text = `${counted(lacking.length, 'shard has', 'shards have')} no complete copy on ${members}.`;
+  return [{ key: 'replicas', link: linkTo(['broker']), state: 'due', name: 'Cluster', text, since: null }];
+}
+
 /** A full disk and tiered storage have alerts of their own. */
 function broker({ detail, concerns }: Facts): Need[] {
   const covered = concerns.filter(({ code }) => code === 'disk_full' || code === 'tier_failing');
@@ -200,6 +210,7 @@ export function needsOf(facts: Facts): Need[] {
     ...broker(facts),
     ...disk(facts),
     ...tier(facts),
+    ...replicas(facts),
     ...facts.jobAlerts,
     ...failures(groups),
     ...stuckLanes(facts),

@@ -9,7 +9,7 @@ import { ReplacedLog, replacedLogLimits } from '../../cluster/replaced-log.ts';
 import { Replica } from '../../cluster/replica.ts';
 import { refusesConnections } from '../../cluster/transport/peer/refuses-connections.ts';
 import { type TrimRule, trimBefore } from '../../cluster/trimming.ts';
-import type { BrokerState } from '../../core/mod.ts';
+import type { BrokerIdentity, BrokerState } from '../../core/mod.ts';
 import type {
   Caller,
   ClusterFigures,
@@ -84,10 +84,19 @@ function tooOld({ node, version }: NodeFacts): string {
 export interface ClusterParts
   extends Omit<
     MemberParts,
-    'options' | 'mayClaim' | 'isInMinority' | 'mayQuiesce' | 'copyFolder' | 'refusesConnections' | 'replica'
+    | 'options'
+    | 'mayClaim'
+    | 'isInMinority'
+    | 'mayQuiesce'
+    | 'copyFolder'
+    | 'refusesConnections'
+    | 'replica'
+    | 'beginsAs'
   > {
   /** Number of the shard. */
   readonly shard: number;
+  /** Of a further shard. */
+  readonly identity?: BrokerIdentity | undefined;
   /** The data folder, with its place on this machine. */
   readonly dataDisk: NodeDisk;
   /** Stops the broker. Only the first shard has it. */
@@ -149,6 +158,7 @@ export class ClusterSide implements ClusterView {
   #reportCopy: (() => void) | null = null;
   /** '' = no copy is under way. */
   #copyProgress = '';
+  #isUnused = false;
 
   constructor(config: BrokerConfig, parts: ClusterParts) {
     this.self = { node: nodeName(config), url: config.advertise.replace(/\/$/, '') };
@@ -173,6 +183,7 @@ export class ClusterSide implements ClusterView {
     this.member = new ClusterMember({
       ...parts,
       replica: this.replica ?? undefined,
+      beginsAs: () => (this.#isUnused && parts.identity) || null,
       options: {
         ...this.self,
         leaseMs: config.clusterLeaseMs,
@@ -207,6 +218,12 @@ export class ClusterSide implements ClusterView {
     this.#cancelLogCheck();
     this.#checkLogLater();
     this.#changed();
+  }
+
+  /** @param isUnused nothing was placed in the shard yet. Otherwise an empty shared log has been lost, and must not begin anew */
+  hold(isUnused: boolean): void {
+    this.#isUnused = isUnused;
+    this.replica?.hold();
   }
 
   /** Deletes this broker's replica. Does nothing at the leader. */

@@ -3,7 +3,7 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import { type BrokerState, placementsOf, type TenantPlacements } from '../../core/mod.ts';
+import { placementsOf, type TenantPlacements } from '../../core/mod.ts';
 import type { KnownNode } from '../../engine/mod.ts';
 import type { ClusterOptions } from '../../http/mod.ts';
 import type { LogLine } from '../../platform/config/mod.ts';
@@ -12,15 +12,11 @@ import { heartbeatMs } from '../../routing/heartbeats.ts';
 import { isUp } from '../../routing/replicas/census.ts';
 import { ReplicaKeeper } from '../../routing/replicas/keeper.ts';
 import { ReplicaPlacer } from '../../routing/replicas/placer.ts';
-import type { FirstShard, ShardThreads } from '../shards/shard-threads.ts';
+import type { ShardThreads } from '../shards/shard-threads.ts';
 import { keepBalance } from './balance.ts';
 import type { ClusterSide } from './cluster-side.ts';
 import { ReplicaRecord } from './replica-record.ts';
 import { ShardView } from './shard-view.ts';
-
-export function firstShardOf({ identity, tenants }: BrokerState): FirstShard {
-  return { identity, tenantsOf: (shard) => tenants.countIn(shard) };
-}
 
 type Heard = Parameters<NonNullable<ClusterOptions['further']>['balanceBy']>[0];
 
@@ -54,7 +50,7 @@ export class FurtherShards {
     first.member.onOpened = ({ state }) => {
       if (isStarted) return;
       isStarted = true;
-      threads.start(firstShardOf(state)).catch((error: Error) => {
+      threads.start(state.identity).catch((error: Error) => {
         fail(new Error(`the shards could not be started: ${error.message}`, { cause: error }));
       });
     };

@@ -1,5 +1,5 @@
 /** The record that places replicas, as this member reads and writes it in the first shard. */
-import { decideReplicas, type Refusal, type ReplicasRecord } from '../../core/mod.ts';
+import { type BrokerState, decideReplicas, type Refusal, type ReplicasRecord } from '../../core/mod.ts';
 import type { KnownNode, Reply } from '../../engine/mod.ts';
 import { asked, type Called } from '../../routing/called.ts';
 import type { FirstShard } from '../../routing/replicas/keeper.ts';
@@ -26,13 +26,16 @@ export class ReplicaRecord implements FirstShard, PlacerHost {
     this.#first = first;
   }
 
-  get replicas(): ReplicasRecord | null {
-    return (this.#first.member.hasCaughtUp && this.#first.state?.replicas) || null;
+  get #current(): BrokerState | null {
+    return this.#first.member.hasCaughtUp ? this.#first.state : null;
   }
 
-  get hasNoDataElsewhere(): boolean {
-    const tenants = this.#first.state?.tenants;
-    return tenants?.lastEpoch === 0 && tenants.lastShard === 0;
+  get replicas(): ReplicasRecord | null {
+    return this.#current?.replicas ?? null;
+  }
+
+  get lastUsedShard(): number {
+    return this.#current?.tenants.lastShard ?? Number.POSITIVE_INFINITY;
   }
 
   get hasMetMembers(): boolean {

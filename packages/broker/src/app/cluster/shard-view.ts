@@ -59,7 +59,7 @@ const calls = {
   stepDown: async (side: ClusterSide, reason: string): Promise<void> => side.stepDown(reason),
   halt: async (side: ClusterSide, reason: string): Promise<void> => side.halt(reason),
   remove: (side: ClusterSide, node: KnownNode): Promise<void> => side.remove(node),
-  hold: async (side: ClusterSide, _: null): Promise<void> => side.replica?.hold(),
+  hold: async (side: ClusterSide, isUnused: boolean): Promise<void> => side.hold(isUnused),
   drop: (side: ClusterSide, _: null): Promise<void> => side.drop(),
   forget: async (side: ClusterSide, url: string): Promise<void> => side.forget(url),
   stand: async (side: ClusterSide, standing: Standing): Promise<void> => {
@@ -203,8 +203,8 @@ export class ShardView implements ClusterView, KeptShard {
     return this.replica !== 'absent';
   }
 
-  hold(): void {
-    this.#tell('hold', null);
+  hold(isUnused: boolean): void {
+    this.#tell('hold', isUnused);
   }
 
   drop(): Promise<void> {

@@ -81,13 +81,13 @@ export class ShardParts {
     });
   }
 
-  /** Makes the shard a member of its cluster. `beginsAs`: the identity with which a new shared log may begin. */
-  async join(shared: SharedLog, beginsAs: BrokerIdentity | null): Promise<ClusterSide> {
+  /** Makes the shard a member of its cluster. */
+  async join(shared: SharedLog): Promise<ClusterSide> {
     const { config, identity, scheduler, fatal, fail, say } = this.#setup;
     const { ClusterSide } = await import('../cluster/cluster-side.ts');
     this.#cluster = new ClusterSide(config, {
       shard: identity?.shard ?? 0,
-      beginsAs,
+      identity,
       shared,
       disk: this.#reserved,
       dataDisk: this.disk,

@@ -67,8 +67,6 @@ export interface ShardThread {
 export interface ShardMembership {
   /** See shard-view.ts. */
   readonly port: MessagePort;
-  /** True: nobody has owned anything in the shard yet, so that its shared log may begin. */
-  readonly isNew: boolean;
 }
 
 /** What a shard tells beside its answers. */
@@ -224,13 +222,13 @@ interface Member {
 /** Connects with the log that the brokers of the cluster share for this shard. */
 async function join(
   { config, identity }: Order,
-  { port: viewPort, isNew }: ShardMembership,
+  { port: viewPort }: ShardMembership,
   parts: ShardParts,
   say: Say,
 ): Promise<Member> {
   const { openJetStream } = await import('../cluster/open-shared-log.ts');
   const shared = await openJetStream(config, identity.shard, say);
-  const side = await parts.join(shared, isNew ? identity : null);
+  const side = await parts.join(shared);
   let stopTelling = (): void => undefined;
   return {
     side,

@@ -27,13 +27,6 @@ export interface ThreadsOrder {
   readonly fail: (error: Error) => void;
 }
 
-/** What the threads need of the first shard. */
-export interface FirstShard {
-  readonly identity: BrokerIdentity;
-  /** Number of tenants that a shard has. */
-  tenantsOf(shard: number): number;
-}
-
 export class ShardThreads {
   readonly #order: ThreadsOrder;
   readonly #shards: readonly ThreadShard[];
@@ -59,9 +52,9 @@ export class ShardThreads {
   }
 
   /** Starts the threads. Resolves when all of them serve; in a cluster, when they follow or decide. */
-  async start(first: FirstShard): Promise<void> {
+  async start(identity: BrokerIdentity): Promise<void> {
     if (this.#shards.some(({ isStopping }) => isStopping)) return;
-    for (const shards of this.#threads) startWorker(this.#order, first, shards);
+    for (const shards of this.#threads) startWorker(this.#order, identity, shards);
     const started = await Promise.allSettled(this.#shards.map(({ ready }) => ready));
     const failed = started.find((each) => each.status === 'rejected');
     if (failed === undefined) return;
@@ -137,10 +130,10 @@ export class ShardThreads {
   }
 }
 
-function startWorker(threadsOrder: ThreadsOrder, first: FirstShard, shards: readonly ThreadShard[]): void {
+function startWorker(threadsOrder: ThreadsOrder, identity: BrokerIdentity, shards: readonly ThreadShard[]): void {
   const { answerMemory, config, instance, log, timesUs } = threadsOrder;
-  const orders = shards.map((shard) => shard.orderFrom(first));
-  const order: ThreadOrder = { config, identity: first.identity, instance, answerMemory, timesUs, shards: orders };
+  const orders = shards.map((shard) => shard.order());
+  const order: ThreadOrder = { config, identity, instance, answerMemory, timesUs, shards: orders };
   const name = `${shards.length === 1 ? 'shard' : 'shards'} ${shards.map(({ shard }) => shard).join(', ')}`;
   const worker = startThread(new URL('./thread-main.js', import.meta.url), {
     resourceLimits: threadLimits(),
@@ -225,7 +218,7 @@ class ThreadShard {
     return this.#ready.promise;
   }
 
-  orderFrom({ tenantsOf }: FirstShard): ShardOrder {
+  order(): ShardOrder {
     const { config, location, openConnections } = this.#order;
     const { shard, listens } = this;
     return {
@@ -235,7 +228,7 @@ class ThreadShard {
       askingPorts: listens ? [this.#toMain.port2, ...this.#asking] : [],
       siblingPort: this.siblingCalls.port2,
       openConnections: listens ? openConnections : null,
-      cluster: config.cluster.length === 0 ? null : { port: this.#views.port2, isNew: tenantsOf(shard) === 0 },
+      cluster: config.cluster.length === 0 ? null : { port: this.#views.port2 },
     };
   }
 

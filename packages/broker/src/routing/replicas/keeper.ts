@@ -17,7 +17,8 @@ import { replicasPerShard } from './plan.ts';
 /** One further shard on this member. */
 export interface KeptShard extends Pick<ClusterView, 'decidesHere' | 'handOver'> {
   readonly replica: 'unknown' | 'absent' | 'incomplete' | 'complete';
-  hold(): void;
+  /** @param isUnused no tenant or spread queue was placed in the shard */
+  hold(isUnused: boolean): void;
   /** Resolves when the replica is deleted, or when it is kept because this member has become its leader. */
   drop(): Promise<void>;
 }
@@ -26,6 +27,8 @@ export interface KeptShard extends Pick<ClusterView, 'decidesHere' | 'handOver'>
 export interface FirstShard extends Pick<ClusterView, 'nodes'> {
   /** Null while this member has not caught up with the shared log. */
   readonly replicas: ReplicasRecord | null;
+  /** The last shard with tenants or spread queues; Infinity = not known at the moment. */
+  readonly lastUsedShard: number;
   /** It has had a leader's list of members, or no member has led yet. */
   readonly hasMetMembers: boolean;
 }
@@ -70,9 +73,10 @@ export class ReplicaKeeper {
 
   /** Call it regularly. */
   tick(): void {
-    this.record = this.#first.replicas ?? this.record;
-    if (this.record === null) return;
-    const { members } = this.record;
+    const record = this.#first.replicas;
+    if (record === null) return;
+    this.record = record;
+    const { members } = record;
     const nodes = this.#first.nodes();
     const holdsAll = members.length === 0 && this.#isSmallCluster(nodes);
     for (const [number, shard] of this.#shards) {
@@ -81,7 +85,8 @@ export class ReplicaKeeper {
       else if (shard.replica === 'complete' && !this.#dropping.has(number)) this.#served.add(number);
       if (shard.replica === 'unknown' || this.#surrendering.has(number)) continue;
       if (isSurplus) void this.#surrender(number, shard);
-      else if (shard.replica === 'absent' && (holdsAll || members[number]?.includes(this.#self))) shard.hold();
+      else if (shard.replica === 'absent' && (holdsAll || members[number]?.includes(this.#self)))
+        shard.hold(number > this.#first.lastUsedShard);
     }
   }
 

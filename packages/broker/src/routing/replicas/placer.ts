@@ -4,13 +4,10 @@ import type { Refusal, ReplicasRecord } from '../../core/mod.ts';
 import { allMembersHave, type ClusterView, type KnownNode } from '../../engine/mod.ts';
 import { type Called, isRefused } from '../called.ts';
 import { holdersOf, isUp, movesTo, namesOf } from './census.ts';
+import type { FirstShard } from './keeper.ts';
 import { type Placed, planReplicas, replicasPerShard } from './plan.ts';
 
-export interface PlacerHost extends Pick<ClusterView, 'nodes' | 'decidesHere'> {
-  /** See `FirstShard`. */
-  readonly replicas: ReplicasRecord | null;
-  /** No tenant or spread queue has ever been placed in a further shard. */
-  readonly hasNoDataElsewhere: boolean;
+export interface PlacerHost extends Omit<FirstShard, 'hasMetMembers'>, Pick<ClusterView, 'decidesHere'> {
   /** Resolves when the record is durable. See `decideReplicas`. */
   placeReplicas(members: Placed, replaced: number): Called<ReplicasRecord>;
 }
@@ -42,7 +39,7 @@ export class ReplicaPlacer {
     });
   }
 
-  /** The changes that need no operator, because they neither move nor delete data. */
+  /** The changes that need no operator, because they neither move nor delete messages. */
   #due(placed: Placed, nodes: readonly KnownNode[]): Placed {
     const up = namesOf(nodes.filter(isUp));
     const named = new Set(placed.flat());
@@ -52,7 +49,7 @@ export class ReplicaPlacer {
     // The cluster has shrunk to three, which all hold everything.
     if (named.size <= replicasPerShard && up.every((name) => named.has(name))) return [];
     if (candidates.length < replicasPerShard || ![...named].every((name) => up.includes(name))) return placed;
-    if (this.#host.hasNoDataElsewhere) return plan(placed, candidates, nodes);
+    if (this.#host.lastUsedShard === 0) return plan(placed, candidates, nodes);
     // Shards were added.
     return count > placed.length ? [...placed, ...plan(placed, candidates, nodes).slice(placed.length)] : placed;
   }

@@ -47,15 +47,25 @@ describe('the leader of shard 0', () => {
   const abc = ['a', 'b', 'c'];
   const node = (name: string, held: number[], more = {}) => {
     const replicas = { version: 1, held, complete: held };
-    return { node: name, heardMs: 0, mayDecide: true, features, knowsMembers: true, shards: 3, problem: '', replicas, ...more };
+    return {
+      node: name,
+      heardMs: 0,
+      mayDecide: true,
+      features,
+      knowsMembers: true,
+      shards: 3,
+      problem: '',
+      replicas,
+      ...more,
+    };
   };
   const full = (names: string[], more = {}) => names.map((name) => node(name, [1, 2], more));
 
-  function leader(members: string[][], nodes: object[], hasNoDataElsewhere = false) {
+  function leader(members: string[][], nodes: object[], isUnused = false) {
     const host = {
       replicas: { version: 1, members },
       decidesHere: true,
-      hasNoDataElsewhere,
+      lastUsedShard: isUnused ? 0 : 2,
       nodes: () => nodes,
       placeReplicas: async (next) => Object.assign(host.replicas, { version: 2, members: next }),
     };

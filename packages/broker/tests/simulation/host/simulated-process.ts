@@ -194,7 +194,7 @@ export class SimulatedProcess {
       clock: this.clock,
       scheduler: this.#scheduler,
       random: host.random,
-      beginsAs: null,
+      beginsAs: () => null,
       zstd: { compress: compresses ? packZstd : (bytes) => bytes, decompress: unpackWholeZstd },
       fatal: (error: Error) => this.#fatal(error),
       log: (level: 'info' | 'warn' | 'error', text: string) => {

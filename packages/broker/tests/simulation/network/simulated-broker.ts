@@ -81,7 +81,7 @@ export class SimulatedBroker implements Program {
         sideOf: (parts) => {
           // The first shard has no keepalives.
           this.#side = new ClusterSide(configOf(name), { ...parts, shard: machine.hasKeepalives ? 1 : 0 });
-          this.#side.replica?.hold();
+          this.#side.hold(false);
           // It would answer backups through the real disk.
           this.#side.member.onLocked = () => undefined;
           return this.#side;
