@@ -33,6 +33,7 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 900
+          # A single broker whose disk stalls during a write may answer no probe, and is restarted after a minute.
           livenessProbe:
             httpGet: { path: /api/v1/raft/liveness, port: health }
             periodSeconds: 10
