@@ -9,7 +9,7 @@ import type { ClusterOptions } from '../../http/mod.ts';
 import type { LogLine } from '../../platform/config/mod.ts';
 import { onTicks } from '../../platform/system/ticker.ts';
 import { heartbeatMs } from '../../routing/heartbeats.ts';
-import { isUp } from '../../routing/replicas/census.ts';
+import { isUp, mostShardsHeld } from '../../routing/replicas/census.ts';
 import { ReplicaKeeper } from '../../routing/replicas/keeper.ts';
 import { ReplicaPlacer } from '../../routing/replicas/placer.ts';
 import type { ShardThreads } from '../shards/shard-threads.ts';
@@ -84,8 +84,8 @@ export class FurtherShards {
     // A member that is named for a shard is about to hold it.
     const lacks = ({ node, replicas }: KnownNode, shard: number): boolean =>
       replicas?.held.includes(shard) === false && placed[shard]?.includes(node) === false;
-    const heldBy = (node: KnownNode): number => 1 + this.views.filter((_, i) => !lacks(node, i + 1)).length;
-    const standing = { isInMinority: first.isInMinority, heldMax: Math.max(...nodes.map(heldBy)) };
+    const heldMax = placed.length === 0 ? 1 + this.views.length : mostShardsHeld(placed, nodes);
+    const standing = { isInMinority: first.isInMinority, heldMax };
     const hasChanged = !isDeepStrictEqual(standing, first.standing);
     first.standing = standing;
     for (const [i, view] of this.views.entries()) {

@@ -28,3 +28,10 @@ export function movesTo(placed: Placed, nodes: readonly KnownNode[]): ReplicaMov
   }));
   return moves.filter(({ from, to }) => from.length + to.length > 0);
 }
+
+/** The most shards that one member holds or is about to hold, with the first. */
+export function mostShardsHeld(placed: Placed, nodes: readonly KnownNode[]): number {
+  const names = placed.flatMap((named, shard) => [...new Set([...named, ...holdersOf(nodes, shard)])]);
+  const byMember = Map.groupBy(names, (name) => name);
+  return 1 + Math.max(0, ...byMember.values().map(({ length }) => length));
+}

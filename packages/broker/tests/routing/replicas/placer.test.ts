@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { features } from '../../../src/engine/mod.ts';
+import { mostShardsHeld } from '../../../src/routing/replicas/census.ts';
 import { ReplicaPlacer } from '../../../src/routing/replicas/placer.ts';
 import { planReplicas } from '../../../src/routing/replicas/plan.ts';
 
@@ -41,6 +42,13 @@ describe('a plan', () => {
     const holds = (name: string) => ['m0', 'm1', 'm4'].includes(name);
     assert.deepEqual(planReplicas([[], ['m0', 'm1', 'gone']], namesOf(5), holds), [[], ['m0', 'm1', 'm4']]);
   });
+});
+
+it('divides memory by the shards that a member holds or is named for, also while one is starting', () => {
+  const placed = replan(empty(5), namesOf(6));
+  const starting = { node: 'm0' };
+  assert.equal(mostShardsHeld(placed, [starting] as never), 3);
+  assert.equal(mostShardsHeld(placed, [{ ...starting, replicas: { held: [1, 2, 3, 4] } }] as never), 5);
 });
 
 describe('the leader of shard 0', () => {
