@@ -41,6 +41,8 @@ export const ownerLimits = {
   distantUs: 3000,
   /** Time between two signs of life. */
   aliveMs: 500,
+  /** Time between two heartbeats while frames with entries replace the others. */
+  busyAliveMs: 2000,
   /** Time between two stored ones while keepalives replace the others. */
   idleAliveMs: 10_000,
   /** Silence after which a follower may claim if this broker's address refuses connections. Its `readShare` outlasts `aliveMs`. */
@@ -100,6 +102,8 @@ export class OwnerLog implements Log {
   #renewedUs: number;
   /** When the newest heartbeat was appended. Entries do not count: a new member finds the leader only in heartbeats and claims. */
   #heartbeatUs: number;
+  /** When the newest frame with entries was appended. */
+  #entriesUs = Number.NEGATIVE_INFINITY;
   /** When `#beat` last ran. */
   #beatUs: number;
   /** The shortest time until a frame was stored, which leaves out queueing. It creeps up, to follow a log that has moved. */
@@ -239,6 +243,7 @@ export class OwnerLog implements Log {
     const frame = this.#codec.encode(kind, this.epoch, this.#number++, body);
     const sent: SentFrame = { last, sentUs: this.#host.clock.elapsedUs(), isStored: false };
     if (kind === frameKind.alive) this.#heartbeatUs = sent.sentUs;
+    else this.#entriesUs = sent.sentUs;
     const inFlight = this.#inFlight;
     inFlight.push(sent);
     this.#host.shared.append(this.#place++, frame).then(
@@ -293,16 +298,19 @@ export class OwnerLog implements Log {
     return atUs < this.#renewedUs + leaseMs * 1000 * ownerLimits.readShare;
   }
 
-  #armAlive(): void {
+  #armAlive(delayMs: number = ownerLimits.aliveMs): void {
     const beat = (): void => {
-      if (this.#phase === 'owning') this.#beat();
-      if (this.#phase !== 'ended') this.#armAlive();
+      const nextMs = this.#phase === 'owning' ? this.#beat() : ownerLimits.aliveMs;
+      if (this.#phase !== 'ended') this.#armAlive(nextMs);
     };
-    this.#cancelAlive = this.#host.scheduler.after(ownerLimits.aliveMs, beat, this.isIdle ? 'coarse' : 'exact');
+    this.#cancelAlive = this.#host.scheduler.after(delayMs, beat, this.isIdle ? 'coarse' : 'exact');
   }
 
-  /** Keepalives start while heartbeats are still stored, so that the followers can report that they receive them. */
-  #beat(): void {
+  /**
+   * Returns the time until the next sign of life is due. Keepalives start while heartbeats are still stored, so that the followers
+   * can report that they receive them.
+   */
+  #beat(): number {
     const { shared, clock, mayQuiesce } = this.#host;
     const self = this.#codec.presentSelf();
     // A leader whose frames are not confirmed must not keep the others from claiming.
@@ -314,8 +322,15 @@ export class OwnerLog implements Log {
     // Another broker may have claimed while this process was paused. Only an append shows that.
     const wasPaused = nowUs - this.#beatUs > ownerLimits.readLeaseMs * 1000;
     this.#beatUs = nowUs;
-    if (this.isIdle && !wasPaused && nowUs - this.#heartbeatUs < ownerLimits.idleAliveMs * 1000) return;
+    const { aliveMs, busyAliveMs, idleAliveMs } = ownerLimits;
+    const heartbeatAgeMs = (nowUs - this.#heartbeatUs) / 1000;
+    if (this.isIdle && !wasPaused && heartbeatAgeMs < idleAliveMs) return aliveMs;
+    // Entries renew the leases just as well. The first shard stores every heartbeat, by which new members find the cluster.
+    const leftMs = Math.floor(aliveMs - (nowUs - this.#entriesUs) / 1000);
+    const mayPostpone = mayQuiesce !== undefined && !this.isIdle && !wasPaused && heartbeatAgeMs < busyAliveMs;
+    if (mayPostpone && leftMs > 0) return leftMs;
     this.#append(frameKind.alive, self, null);
+    return aliveMs;
   }
 
   // An unknown outcome

@@ -563,6 +563,24 @@ describe('an idle shard', () => {
     assert.equal(await framesWithin(cluster, 3000), 6);
   });
 
+  it('once busy, stores few heartbeats between its entries, and is never silent for longer than their interval', async () => {
+    const { cluster, leader } = await idleCluster();
+    cluster.isRefusing = true;
+    const before = cluster.log.last;
+    for (let i = 0; i < 50; i++) {
+      await cluster.run(cluster.push(leader));
+      await cluster.scheduler.advance(200);
+    }
+    const heartbeats = cluster.log.last - before - 50;
+    assert.ok(heartbeats >= 4 && heartbeats <= 6, `${heartbeats} heartbeats`);
+    for (let pauseMs = 0; pauseMs < 500; pauseMs += 70) {
+      await cluster.scheduler.advance(pauseMs);
+      await cluster.run(cluster.push(leader));
+      assert.ok((await framesWithin(cluster, 520)) > 0);
+    }
+    assert.deepEqual(cluster.owners, [leader]);
+  });
+
   for (const [reason, isRefusing, ms] of [
     ['gone', true, 800],
     ['silent', false, 3050],
