@@ -23,8 +23,9 @@ interface Setup {
    * - `confined`: each shard's thread gets `coreShare`, and the clients and NATS the rest of the machine
    * - `skewed`: all messages are in one of the shards
    * - `loaded`: each shard has as many clients as a single shard, and so writes entries as large as it would on large machines
+   * - `paced`: the producers send `pacedRate` instead of all that the cluster takes, so that the rows have the same rate
    */
-  readonly variant?: 'one address' | 'separate' | 'confined' | 'skewed' | 'loaded';
+  readonly variant?: 'one address' | 'separate' | 'confined' | 'skewed' | 'loaded' | 'paced';
 }
 
 const shardCounts = [1, 3, 6, 12];
@@ -34,9 +35,11 @@ const setups: readonly Setup[] = [
   ...[3, 12].map((shards): Setup => ({ brokers: 1, shards, variant: 'separate' })),
   ...shardCounts.map((shards): Setup => ({ brokers: 3, shards })),
   ...(['one address', 'skewed', 'loaded'] as const).map((variant): Setup => ({ brokers: 3, shards: 12, variant })),
+  ...[1, 12].map((shards): Setup => ({ brokers: 3, shards, variant: 'paced' })),
   ...[1, 3, 6].map((shards): Setup => ({ brokers: 1, shards, variant: 'confined' })),
   ...[1, 3].map((shards): Setup => ({ brokers: 3, shards, variant: 'confined' })),
 ];
+const pacedRate = 15_000;
 const coreShare = 0.08;
 const corePeriodUs = 25_000;
 /** Each of twelve shards fills a segment with these, and so builds its index. The warm-up has half as many. */
@@ -67,7 +70,9 @@ function factsOf(table: readonly Record<string, string | number>[]): Record<stri
   const ratios = setups
     .filter(({ shards, variant }) => shards > 1 && variant !== 'confined')
     .flatMap((setup) =>
-      ['busiest thread', 'total'].map((column) => ratio(column, nameOf(setup), `${setup.brokers}x1`)),
+      ['busiest thread', 'total'].map((column) =>
+        ratio(column, nameOf(setup), `${setup.brokers}x1${setup.variant === 'paced' ? ' paced' : ''}`),
+      ),
     );
   const facts = [...ratios, ratio('total', '3x1', '1x1'), ...Object.entries(projectionOf(value))];
   return Object.fromEntries(facts.filter(([, fact]) => !Number.isNaN(fact)));
@@ -132,6 +137,7 @@ async function startLoads(
     partitions: Math.ceil((options.partitions ?? 10_000) / queues.length),
     producers: Math.ceil(producers),
     consumers: Math.ceil(producers / 2),
+    messagesPerSecond: variant === 'paced' ? pacedRate : undefined,
     onlyShardOf: variant === 'skewed' ? shards : 1,
   };
   return queues.map((addresses) => new SteadyLoad({ ...shape, urls: addresses }));
@@ -190,9 +196,8 @@ async function usageOf(servers: Servers, work: () => Promise<number>): Promise<R
     'busiest thread': busiest,
     'ceiling, msg/s': Math.round(1e6 / busiest),
     'all threads': all,
-    // Node names its threads from version 24 on.
-    'of these: shards': named(/^(MainThread|shard)/),
-    'compiler and GC': named(/^V8Worker/),
+    'of these: shards': named(/MainThread|^shard/),
+    'compiler and GC': named(/V8Worker/),
     'file I/O': named(/^libuv/),
     NATS: nats,
     total: all + nats,

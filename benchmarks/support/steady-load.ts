@@ -1,4 +1,5 @@
 /** Queen MQ's published workload through the SDK with default settings. Each producer and each consumer is a client of its own. */
+import { setTimeout as delay } from 'node:timers/promises';
 import type * as Sdk from '@lanemq/client';
 import { shardOfPartition } from '@lanemq/protocol';
 import { fullOrderEvent } from './order-events.ts';
@@ -14,6 +15,8 @@ export interface SteadyLoadOptions {
   readonly consumers: number;
   /** All partitions are in the last of this many shards. */
   readonly onlyShardOf?: number;
+  /** Missing = as many as the brokers take. */
+  readonly messagesPerSecond?: number | undefined;
 }
 
 /** Producers wait while the consumers are this many pops behind, so that the load measures a stream and not a backlog. */
@@ -45,12 +48,22 @@ export class SteadyLoad {
   /** The next sequence number of each partition, as pushed and as consumed. */
   readonly #pushedTo: Uint32Array;
   readonly #consumedTo: Uint32Array;
+  readonly #msPerMessage: number;
   #pushes = 0;
   #lag = 0;
   #waiting: (() => void)[] = [];
   orderViolations = 0;
 
-  constructor({ sdk, urls, partitions, producers, consumers, onlyShardOf = 1 }: SteadyLoadOptions) {
+  constructor({
+    sdk,
+    urls,
+    partitions,
+    producers,
+    consumers,
+    onlyShardOf = 1,
+    messagesPerSecond = Number.POSITIVE_INFINITY,
+  }: SteadyLoadOptions) {
+    this.#msPerMessage = 1000 / messagesPerSecond;
     this.#names = Array.from({ length: partitions }, (_, index) => partitionName(index, onlyShardOf));
     const clients = (length: number) => Array.from({ length }, () => new sdk.LaneClient({ urls: [...urls] }));
     this.#pushedTo = new Uint32Array(partitions);
@@ -87,10 +100,13 @@ export class SteadyLoad {
   /** Pushes while `mayContinue` allows it, and resolves with the number of messages when all are consumed. */
   async run(mayContinue: (messages: number) => boolean): Promise<number> {
     const lagMax = popsBehindMax * steadyShape.popBatch * this.#consumers.length;
+    const startedMs = performance.now();
     let messages = 0;
     const produce = async (client: Sdk.LaneClient): Promise<void> => {
       while (mayContinue(messages)) {
         messages += steadyShape.itemsPerPush;
+        const earlyMs = startedMs + messages * this.#msPerMessage - performance.now();
+        if (earlyMs > 0) await delay(earlyMs);
         await this.#lagAtMost(lagMax);
         await this.#push(client);
       }
