@@ -12,10 +12,12 @@ export {
   type TokenTerms,
   withoutAuthentication,
 } from './access/identity.ts';
+export { LargeBodies } from './exchange/large-bodies.ts';
 export type { ClusterOptions } from './forwarding/options.ts';
 export { type ShardServer, serveShard } from './forwarding/shard-server.ts';
 export { buildHttpServer, type HttpServer } from './http-server.ts';
 export type { LogLine } from './log-line.ts';
+export { LoopLag } from './loop-lag.ts';
 export type { HttpOptions, TlsOptions } from './options.ts';
 export type { PageFile } from './pages/pages.ts';
 export { CertificateFiles } from './tls/certificate-files.ts';

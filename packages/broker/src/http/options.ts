@@ -7,9 +7,11 @@ import type { AdmissionOptions } from './access/admission.ts';
 import type { Identifier } from './access/identity.ts';
 import type { Route } from './call.ts';
 import type { IntakeScheduler } from './exchange/intake.ts';
+import type { LargeBodies } from './exchange/large-bodies.ts';
 import type { WaitLimits } from './exchange/wait-memory.ts';
 import type { ClusterOptions } from './forwarding/options.ts';
 import type { LogLine } from './log-line.ts';
+import type { LoopLag } from './loop-lag.ts';
 import type { RouteTable } from './route-table.ts';
 import type { CertificateFiles } from './tls/certificate-files.ts';
 
@@ -85,6 +87,8 @@ export interface HttpOptions {
   readonly sharesPort: boolean;
   /** Each thread's first shard has the thread's number. Missing = each shard has its own thread. */
   readonly shardsByThread?: readonly (readonly number[])[];
+  /** What the shards of this thread share. Missing = the shard has the thread to itself. */
+  readonly thread?: { readonly loopLag: LoopLag; readonly largeBodies: LargeBodies };
   /** Missing = that of the host. */
   readonly shardTime?: ShardTime;
   /** Runs a task periodically on the thread's shared timer. Returns a function that cancels it. Missing = a timer of its own. */

@@ -129,8 +129,8 @@ export class Services {
 
   constructor(engine: Engine, options: HttpOptions, front: Services | null = null) {
     this.front = front;
-    this.loopLag = front?.loopLag ?? new LoopLag(options.onTicks);
-    this.largeBodies = front?.largeBodies ?? new LargeBodies();
+    this.loopLag = (front ?? options.thread)?.loopLag ?? new LoopLag(options.onTicks);
+    this.largeBodies = (front ?? options.thread)?.largeBodies ?? new LargeBodies();
     this.engine = engine;
     this.times = new Times(engine);
     this.options = options;

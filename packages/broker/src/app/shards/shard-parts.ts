@@ -6,6 +6,7 @@ import type { BrokerConfig } from '../../platform/config/mod.ts';
 import type { SharedLog } from '../../platform/ports/mod.ts';
 import { CronCalendar } from '../../platform/system/cron-calendar.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
+import { ownTurn } from '../../platform/system/own-turn.ts';
 import { hostSources, SystemClock } from '../../platform/system/system-clock.ts';
 import { SystemRandom } from '../../platform/system/system-random.ts';
 import type { SystemScheduler } from '../../platform/system/system-scheduler.ts';
@@ -115,7 +116,13 @@ export class ShardParts {
       scheduler,
       cipher,
       series: new FolderSeries(this.disk),
-      reopen: () => (cluster === null ? folder.open() : cluster.member.open()),
+      reopen: async () => {
+        if (cluster === null) return folder.open();
+        const store = await cluster.member.open();
+        // A new leader builds its ready lists in one step. Several in a row could outlast the leases of the thread's shards.
+        await ownTurn();
+        return store;
+      },
       replica: () => cluster?.member.store?.state,
       servingChanged: () => cluster?.servingChanged(),
       hasFollowers: cluster !== null,
@@ -128,6 +135,11 @@ export class ShardParts {
       log: say,
       fatal,
     };
+  }
+
+  /** False while other members hold the shard instead of this one. */
+  get isHeld(): boolean {
+    return this.#cluster?.isHeld !== false;
   }
 
   async close(): Promise<void> {

@@ -58,6 +58,9 @@ type Order = Omit<ThreadOrder, 'shards'> & ShardOrder;
 export interface ShardThread {
   readonly scheduler: SystemScheduler;
   readonly workers: BackgroundWorkers;
+  readonly http: NonNullable<HttpOptions['thread']>;
+  /** Of all its shards. Each adds its own. */
+  readonly parts: ShardParts[];
   tell(news: ShardNews): void;
   /** The shard has released its directory. */
   ended(): void;
@@ -106,6 +109,7 @@ export function runShard(order: Order, thread: ShardThread): (command: ShardComm
   };
   const start = async (): Promise<Obey> => {
     parts = new ShardParts({ ...order, tier: await tierOf(config, say), scheduler, workers, say, fatal });
+    thread.parts.push(parts);
     return serve(order, parts, logger, thread);
   };
   const started = start().catch(fail);
@@ -134,7 +138,7 @@ async function serve(
   order: Order,
   parts: ShardParts,
   logger: ShardLogger,
-  { tell, ended }: ShardThread,
+  { http: thread, tell, ended }: ShardThread,
 ): Promise<Obey> {
   const { config, identity, cluster } = order;
   const { log, say } = logger;
@@ -167,6 +171,7 @@ async function serve(
     shardPorts: askingPorts,
     sharesPort: true,
     loop: parts.scheduler,
+    thread,
   };
   const http = openConnections === null ? null : buildHttpServer(shard, options);
   if (http !== null && config.dashboard === 'on') http.servePages(await readDashboard());

@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { type BrokerConfig, type OptionName, optionTable } from './option-table.ts';
+import { threadCount } from './threads.ts';
 
 const miB = 1024 * 1024;
 
@@ -30,7 +31,8 @@ export function threadLimits(): { readonly codeRangeSizeMb?: number } {
 
 /** Node and its threads, without any data. */
 function runtimeBytes(shards: number): number {
-  return (112 + 48 * shards) * miB;
+  const threads = threadCount(shards);
+  return (112 + 48 * threads + 4 * (shards - threads)) * miB;
 }
 
 function checkDataLimit(shards: number): void {
@@ -102,7 +104,7 @@ const connectionBytes = { plain: 24 * 1024, tls: 72 * 1024 } as const;
 export function clientLimits(config: BrokerConfig): { connections: number; waiting: number; bodyBytes: number } {
   const limit = config.memoryLimitBytes || detectMemoryLimit();
   const connections = Math.ceil(limit / 4 / connectionBytes[config.tlsCertificate === null ? 'plain' : 'tls']);
-  return { connections, waiting: Math.floor(connections * 0.75), bodyBytes: limit / 8 / config.shards };
+  return { connections, waiting: Math.floor(connections * 0.75), bodyBytes: limit / 8 / threadCount(config.shards) };
 }
 
 /** Tables normally reserve address space for a million rows. Under a data limit that is not free, so they start small. */

@@ -4,8 +4,8 @@ export interface SharedHeap {
   liveBytes: number;
   /** The result of the last collection. */
   verifiedBytes: number;
-  /** Shards that `poll`. Each reports an equal part of the heap. */
-  shards: number;
+  /** Shards whose state is in the heap, whether they lead or follow. Each counts an equal part as its own. */
+  shards(): number;
 }
 
 /** The memory of the process, as one shard sees it. */

@@ -71,7 +71,12 @@ export function letBuffersGrow(limitBytes: number): void {
   setFlagsFromString('--external-memory-accounted-in-global-limit');
 }
 
-const heap: SharedHeap = { liveBytes: Number.POSITIVE_INFINITY, verifiedBytes: 0, shards: 0 };
+const heap: SharedHeap = { liveBytes: Number.POSITIVE_INFINITY, verifiedBytes: 0, shards: () => 1 };
+
+/** For a thread with several shards. */
+export function shareHeapAmong(shards: () => number): void {
+  heap.shards = () => Math.max(1, shards());
+}
 
 export class SystemMemory implements Memory {
   readonly heap = heap;
@@ -108,11 +113,8 @@ export class SystemMemory implements Memory {
   poll(check: () => boolean): void {
     // The state that was just loaded is not in the estimate.
     heap.liveBytes = this.heapBytes();
-    heap.shards++;
     const cancel = onTicks(1000, () => {
-      if (check()) return;
-      heap.shards--;
-      cancel();
+      if (!check()) cancel();
     });
   }
 }

@@ -74,7 +74,7 @@ export class MemoryGuard implements MemoryGate {
   constructor(memory: Memory, shard: GuardedShard) {
     this.#memory = memory;
     this.#shard = shard;
-    this.#heap = memory.heap ?? { liveBytes: Number.POSITIVE_INFINITY, verifiedBytes: 0, shards: 1 };
+    this.#heap = memory.heap ?? { liveBytes: Number.POSITIVE_INFINITY, verifiedBytes: 0, shards: () => 1 };
     this.#heapBudget = memory.heapLimitBytes * heapShare;
   }
 
@@ -155,7 +155,7 @@ export class MemoryGuard implements MemoryGate {
       const atUs = this.#shard.elapsedUs();
       heap.verifiedBytes = heap.liveBytes;
       // Each shard of the thread waits that much longer, so that together they collect no more often than one.
-      this.#collected = { atUs, tookUs: (atUs - nowUs) * heap.shards, heapItems: size.heapItems };
+      this.#collected = { atUs, tookUs: (atUs - nowUs) * heap.shards(), heapItems: size.heapItems };
     }
     const isVerified = heap.liveBytes - heap.verifiedBytes <= budget * collectionStep;
     if (isVerified || this.warning !== '') this.#warn();
@@ -165,7 +165,7 @@ export class MemoryGuard implements MemoryGate {
 
   #report(liveHeap: number, { tableBytes, indexBytes }: StateSize): void {
     this.#heap.liveBytes = liveHeap;
-    const ownHeap = Math.max(0, liveHeap - idleHeapBytes) / Math.max(1, this.#heap.shards);
+    const ownHeap = Math.max(0, liveHeap - idleHeapBytes) / this.#heap.shards();
     this.#ownBytes = copies.heap * ownHeap + copies.table * tableBytes + indexBytes;
     this.#stateBytes = this.#memory.report(this.#ownBytes);
   }

@@ -42,8 +42,25 @@ function guarded() {
     elapsedUs: () => host.nowUs,
     log: (_level: string, text: string) => void logged.push(text),
   };
-  return { host, logged, guard: new MemoryGuard(memory, shard) };
+  return { host, logged, memory, shard, guard: new MemoryGuard(memory, shard) };
 }
+
+it('the shards of a thread share its heap budget, and report its heap once', () => {
+  const { host, memory, shard } = guarded();
+  const heap = { liveBytes: 24 * miB, verifiedBytes: 0, shards: () => 4 };
+  const reported = [0, 0, 0, 0];
+  const guards = reported.map((_, i) => {
+    const report = (bytes: number): number => {
+      reported[i] = bytes;
+      return reported.reduce((sum, each) => sum + each);
+    };
+    return new MemoryGuard({ ...memory, heap, report }, shard);
+  });
+  while (guards[host.live % 4].admit(miB, 0) === null) host.live++;
+  assert.ok(host.live >= 645 && host.live <= 660, `${host.live} MiB`);
+  for (const guard of guards) guard.check();
+  assert.deepEqual(reported, Array(4).fill((3 * (host.live - 24) * miB) / 4));
+});
 
 it('measures once for 50,000 new partitions while there is room', () => {
   const { host, guard } = guarded();
