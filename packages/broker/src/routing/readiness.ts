@@ -135,6 +135,11 @@ export class Readiness {
     this.#owner.announce({ node: leader.node, url: leader.url });
   }
 
+  /** A leader is at work, and this member's replica does not keep up with it. */
+  get isBehind(): boolean {
+    return this.#servedMs - this.#behindSinceMs > lag.ms;
+  }
+
   /** @param own what the engine says of itself */
   health(own: HealthReport): HealthReport {
     const { view, holdMs, isCutOff } = this.#owner;
@@ -142,7 +147,7 @@ export class Readiness {
     if (view.decidesHere || own.state === 'stopping') return { ...own, epoch };
     const isServed = !isCutOff && this.#time.nowMs() - this.#servedMs <= holdMs;
     const isOpening = view.isHeld && this.facts === null;
-    const isBehind = this.#servedMs - this.#behindSinceMs > lag.ms || (isOpening && isServed);
+    const isBehind = this.isBehind || (isOpening && isServed);
 
     return {
       state: isServed && !isBehind && replication !== 'refused' ? 'healthy' : 'settling',

@@ -22,7 +22,11 @@ export function answerHealth(call: Call): void {
 export function isServing(services: Services, others: readonly NumberedReport[]): boolean {
   if (services.cluster?.owners.some(({ isCutOff }) => isCutOff)) return false;
   const { state } = services.health().report;
-  const isOtherServed = services.cluster !== null && others.some(({ health }) => health.state === 'healthy');
+  const { cluster } = services;
+  // A shard without a replica here cannot lag, so the first one shows whether this member replicates at all.
+  const counts = (shard: number): boolean =>
+    cluster !== null && (cluster.owners[shard].view.isHeld || !cluster.heartbeats.readiness[0].isBehind);
+  const isOtherServed = others.some(({ shard, health }) => health.state === 'healthy' && counts(shard));
   return state === 'healthy' || (isOtherServed && state !== 'stopping');
 }
 
