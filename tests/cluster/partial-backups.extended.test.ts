@@ -66,7 +66,7 @@ test('a cluster is rebuilt from backups that each lack shards', { skip: withoutN
   await push(a, 'events', '1');
   await push(a, 'gone', '1');
   const old = join(folder, 'old');
-  await expect(0, /holds the log/, `backup --data ${c.dataFolder} --to ${old}`);
+  await expect(0, /holds the log/, `backup --allow-partial --data ${c.dataFolder} --to ${old}`);
   await push(a, 'events', '2');
   await spread(a, 'late');
   await push(a, 'late', '1');
@@ -78,7 +78,7 @@ test('a cluster is rebuilt from backups that each lack shards', { skip: withoutN
   await expect(1, /lacks shard 2/, `${create} ${a.dataFolder}`);
   await expect(1, /lacks shard 2/, `serve --port 0 --shards 3 --leave-cluster allowed --data ${a.dataFolder}`);
   assert.equal(await readFile(join(a.dataFolder, 'cluster.json'), 'utf8'), note);
-  await expect(0, /lacks shards: 2/, `backup --data ${a.dataFolder} --to ${folder}/new`);
+  await expect(0, /lacks shards: 2/, `backup --allow-partial --data ${a.dataFolder} --to ${folder}/new`);
   for (const { dataFolder } of brokers) await rm(dataFolder, { recursive: true });
   await expect(1, /lacks shard 2/, `restore --from ${folder}/new --data ${a.dataFolder}`);
   const restore = `restore --from ${old} --from ${folder}/new --data`;

@@ -49,7 +49,8 @@ async function withSegments(data: string): Promise<string> {
 it('gives a backup that says so and is not restored, also while the shard is being deleted', async () => {
   const [data, backup] = [await copyWithout(), fresh()];
   await mkdir(join(data, 'shards/2/unfinished'));
-  await expect(0, /lacks shards: 2\./, ['backup', '--data', data, '--to', backup]);
+  await expect(0, /lacks shards: 2\./, ['backup', '--allow-partial', '--data', data, '--to', fresh()]);
+  await expect(1, /lacks shards: 2\..*--allow-partial/, ['backup', '--data', data, '--to', backup]);
   await expect(0, /^missing shards: 2$/m, ['verify', '--data', backup]);
   const restore = ['restore', '--from', backup, '--data', fresh()];
   await expect(1, /lacks shard 2: /, restore);

@@ -25,6 +25,7 @@ export const backupFlags: readonly FlagFacts[] = [
     meaning: 'Earlier backup on the same disk, for an incremental backup that shares unchanged files.',
   },
   { flag: '--allow-stale', meaning: 'Back up a cluster member even if it is not in sync with its cluster.' },
+  { flag: '--allow-partial', meaning: 'Exit with 0 even if the member lacks shards.' },
   { flag: '--full', meaning: 'Include the messages in the bucket, so that the backup does not depend on it.' },
   { flag: '--tier-url', value: 'url', meaning: 'The bucket, for --full.' },
 ];
@@ -114,10 +115,12 @@ export async function backup(args: readonly string[], terminal: Terminal, backUp
     const shared = facts.sharedBytes === 0 ? '' : `, ${sizeText(facts.sharedBytes)} of it shared with ${since}`;
     terminal.out(`${target} holds ${reach(facts)}`);
     terminal.out(`${facts.files} files, ${sizeText(facts.bytes)}${shared}`);
-    if (facts.missingShards !== undefined)
-      terminal.out(
-        `${target} lacks shards: ${facts.missingShards.join(', ')}. A restore also needs the backups of other members`,
-      );
+    if (facts.missingShards === undefined) return;
+    const lack = `${target} lacks shards: ${facts.missingShards.join(', ')}`;
+    // A script that backs up one member would otherwise go on to delete its last complete backups.
+    if (!flags.values.has('--allow-partial'))
+      throw new BackupError(`${lack}. It cannot be restored alone: back up every member, with --allow-partial`);
+    terminal.out(`${lack}. A restore also needs the backups of other members`);
   });
 }
 
