@@ -593,6 +593,8 @@ export class ClusterSide implements ClusterView {
     const older = nodes.find((node) => isTooOld(node) && !removed.includes(node.url));
     if (older !== undefined && this.#joinedMs === null) this.#parts.fail?.(new Error(tooOld(older)));
     for (const { heardMs, ...facts } of nodes) this.hear(facts, heardMs);
+    // A dead member cannot say so itself.
+    for (const node of nodes) if (node.url !== this.self.url && removed.includes(node.url)) this.#nodes.remove(node);
     this.#joinedMs ??= performance.now();
     this.member.hearOwner(nodes[0]);
     // The report may still describe the previous run of this broker.
