@@ -98,9 +98,10 @@ function shardCount(nodes: readonly KnownNode[]): number {
   return Math.min(...nodes.filter(isUp).map(({ shards = 1 }) => shards));
 }
 
-/** Leaves every replica where it is, and only fills up shards that have too few. */
+/** Leaves every replica where it is, apart from those of removed members, and only fills up shards that have too few. */
 function asHeld(nodes: readonly KnownNode[]): Placed {
-  const held = Array.from({ length: shardCount(nodes) }, (_, shard) => holdersOf(nodes, shard));
+  const staying = nodes.filter(({ mayDecide }) => mayDecide);
+  const held = Array.from({ length: shardCount(nodes) }, (_, shard) => holdersOf(staying, shard));
   const filled = plan(held, candidatesAmong(nodes), nodes);
   return held.map((names, shard) =>
     [...new Set([...names, ...filled[shard]])].slice(0, Math.max(names.length, replicasPerShard)).sort(),

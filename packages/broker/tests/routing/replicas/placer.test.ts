@@ -92,6 +92,11 @@ describe('the leader of shard 0', () => {
     assert.deepEqual(await placedAfterTick([], [...full(['a', 'b', 'd']), ...full(['c'], { heardMs: 9000 })]), []);
   });
 
+  it('does not name a removed member in the first record', async () => {
+    const nodes = [...full(abc), ...full(['dead'], { heardMs: 9000, mayDecide: false }), node('d', [])];
+    assert.deepEqual(await placedAfterTick([], nodes), [[], abc, abc]);
+  });
+
   it('writes none while a member of 0.10 is there', async () => {
     const nodes = [...full(abc), node('d', [], { features: ['job-moves'], replicas: undefined })];
     assert.deepEqual(await placedAfterTick([], nodes), []);
