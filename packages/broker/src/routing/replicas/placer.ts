@@ -63,7 +63,7 @@ export class ReplicaPlacer {
     const isPlaced = record.members.length > 0;
     if (!isPlaced && namesOf(nodes.filter(isUp)).length <= replicasPerShard) return { version, moves: [] };
     if (!nodes.every(({ features }) => features?.includes('format-18')))
-      return without === undefined
+      return without === undefined || record.members.flat().includes(without)
         ? conflict('every broker of the cluster must be upgraded first')
         : { version, moves: [] };
     // A new leader hears of the members one by one, and would take the others for down.

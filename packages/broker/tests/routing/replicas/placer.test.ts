@@ -103,6 +103,13 @@ describe('the leader of shard 0', () => {
     assert.match((await leader([], nodes).placer.rebalance(false)).message, /must be upgraded first/);
   });
 
+  it('refuses to remove a holder while a member of 0.10 prevents the moves, but removes that member', async () => {
+    const nodes = [...full(abc), node('d', []), node('old', [], { features: ['job-moves'], replicas: undefined })];
+    const { placer } = leader([[], abc, abc], nodes);
+    assert.match((await placer.rebalance(false, 'c')).message, /must be upgraded first/);
+    assert.deepEqual((await placer.rebalance(false, 'old')).moves, []);
+  });
+
   it('leaves every replica where it is when a fourth member appears, until it is told to rebalance', async () => {
     assert.deepEqual(await placedAfterTick([], [...full(abc), node('d', [])]), [[], abc, abc]);
     const five = [...abc, 'd', 'e'];
