@@ -1,8 +1,11 @@
 /** The brokers of a cluster that one of them knows: those that told it about themselves, or about whom the deciding one told. */
-import type { KnownNode, NodeFacts } from '../../engine/mod.ts';
+import type { ClusterNode, KnownNode, NodeFacts } from '../../engine/mod.ts';
 
 /** A broker of which nothing is heard for so long is forgotten. */
 const forgottenMs = 3_600_000;
+
+/** Covers the rounding of an uptime, and the delay of a heartbeat. */
+const uptimeErrorMs = 2000;
 
 /** One run of a broker's process. */
 type NodeRun = Pick<NodeFacts, 'url' | 'startedAt'>;
@@ -37,16 +40,24 @@ export class ClusterNodes {
     } else this.#heard.set(facts.url, { facts, atMs });
   }
 
-  /** All but the one with this URL, by name. */
-  others(url: string): KnownNode[] {
+  /** All but `self`, by name. It forgets a broker that was replaced: another with its name has started since it fell silent. */
+  others(self: ClusterNode): KnownNode[] {
     const nowMs = performance.now();
     const found: KnownNode[] = [];
+    /** Time since the latest start, by name. */
+    const runMs = new Map([[self.node, process.uptime() * 1000]]);
     for (const { facts, atMs } of this.#heard.values()) {
       const heardMs = Math.round(nowMs - atMs);
       if (heardMs > forgottenMs) this.#heard.delete(facts.url);
-      else if (facts.url !== url)
+      else if (facts.url !== self.url) {
         found.push({ ...facts, heardMs, mayDecide: facts.mayDecide && !this.isRemoved(facts) });
+        const ms = heardMs + facts.uptimeSeconds * 1000;
+        runMs.set(facts.node, Math.min(ms, runMs.get(facts.node) ?? ms));
+      }
     }
-    return found.sort((a, b) => (a.node < b.node ? -1 : 1));
+    for (const { node, url, heardMs } of found) {
+      if (heardMs > (runMs.get(node) as number) + uptimeErrorMs) this.#heard.delete(url);
+    }
+    return found.filter(({ url }) => this.#heard.has(url)).sort((a, b) => (a.node < b.node ? -1 : 1));
   }
 }

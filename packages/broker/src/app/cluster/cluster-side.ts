@@ -109,6 +109,8 @@ export interface Standing {
   readonly isInMinority?: boolean;
   /** The most shards that any member holds. They share its memory and its budget for tiered storage. */
   readonly heldMax: number;
+  /** The fewest members on which any further shard is placed. Missing or Infinity = all hold them. */
+  readonly replicasMin?: number;
 }
 
 export class ClusterSide implements ClusterView {
@@ -318,7 +320,10 @@ export class ClusterSide implements ClusterView {
     const ends = await shared.ends();
     const readers = this.nodes().map(({ place, heardMs }) => ({ place, isLive: heardMs <= liveMs }));
     const keepBytes = Math.min(rule.keepBytes, (shared.bytesMax ?? Number.POSITIVE_INFINITY) / 2);
-    const before = trimBefore(ends, readers, { ...rule, keepBytes }, this.#erasure.ages.expiredPlace);
+    // A shard that waited for more copies than it has replicas would fill its stream.
+    const { replicasMin = rule.copies } = this.#parts.shard === 0 ? {} : this.standing;
+    const copies = Math.min(rule.copies, replicasMin);
+    const before = trimBefore(ends, readers, { copies, keepBytes }, this.#erasure.ages.expiredPlace);
     if (before !== null) {
       if (before > ends.first) await shared.trim(before);
       this.#isTrimmed = true;
@@ -326,7 +331,7 @@ export class ClusterSide implements ClusterView {
       this.#isTrimmed = false;
       log(
         'warn',
-        `the shared log cannot be trimmed: --cluster-copies requires ${rule.copies} copies on disk; brokers ` +
+        `the shared log cannot be trimmed: --cluster-copies requires ${copies} copies on disk; brokers ` +
           `online: ${readers.filter(({ isLive }) => isLive).length}`,
       );
     }
@@ -365,7 +370,7 @@ export class ClusterSide implements ClusterView {
 
   /** Of the shared log and the followers, including those that are down. */
   get erasureAgeSeconds(): number {
-    const members = this.#nodes.others(this.self.url).filter((node) => !this.#nodes.isRemoved(node));
+    const members = this.#nodes.others(this.self).filter((node) => !this.#nodes.isRemoved(node));
     const ages = members.map(({ erasureAgeSeconds = 0, heardMs }) => erasureAgeSeconds + heardMs / 1000);
     return Math.max(this.#erasure.ageSeconds, ...ages);
   }
@@ -411,7 +416,7 @@ export class ClusterSide implements ClusterView {
   }
 
   others(): readonly KnownNode[] {
-    return this.#nodes.others(this.self.url);
+    return this.#nodes.others(this.self);
   }
 
   hear(facts: NodeFacts, heardMs = 0): void {
@@ -581,7 +586,7 @@ export class ClusterSide implements ClusterView {
   }
 
   nodes(): readonly KnownNode[] {
-    return [{ ...this.facts(), heardMs: 0 }, ...this.#nodes.others(this.self.url)];
+    return [{ ...this.facts(), heardMs: 0 }, ...this.#nodes.others(this.self)];
   }
 
   report(): ClusterReport {

@@ -85,7 +85,8 @@ export class FurtherShards {
     const lacks = ({ node, replicas }: KnownNode, shard: number): boolean =>
       replicas?.held.includes(shard) === false && placed[shard]?.includes(node) === false;
     const heldMax = placed.length === 0 ? 1 + this.views.length : mostShardsHeld(placed, nodes);
-    const standing = { isInMinority: first.isInMinority, heldMax };
+    const replicasMin = Math.min(...placed.slice(1).map(({ length }) => length));
+    const standing = { isInMinority: first.isInMinority, heldMax, replicasMin };
     const hasChanged = !isDeepStrictEqual(standing, first.standing);
     first.standing = standing;
     for (const [i, view] of this.views.entries()) {

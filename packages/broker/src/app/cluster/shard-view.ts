@@ -253,7 +253,7 @@ export class ShardView implements ClusterView, KeptShard {
   }
 
   nodes(): readonly KnownNode[] {
-    if (!this.isHeld) return this.#holders.others(this.self.url);
+    if (!this.isHeld) return this.#holders.others(this.self);
     if (this.#picture.nodes.length === 0) return [this.#unknownSelf()];
     const nowMs = performance.now();
     return this.#picture.nodes.map((node, i) => {

@@ -11,7 +11,7 @@
 import type { Placement } from '@lanemq/protocol';
 import type { ReplicasRecord } from '../../core/mod.ts';
 import { allMembersHave, type ClusterView, type HeldShards, type KnownNode } from '../../engine/mod.ts';
-import { isUp, movesTo } from './census.ts';
+import { holdersOf, isUp, movesTo, namesOf } from './census.ts';
 import { replicasPerShard } from './plan.ts';
 
 /** One further shard on this member. */
@@ -76,24 +76,31 @@ export class ReplicaKeeper {
     const record = this.#first.replicas;
     if (record === null) return;
     this.record = record;
-    const { members } = record;
     const nodes = this.#first.nodes();
-    const holdsAll = members.length === 0 && this.#isSmallCluster(nodes);
     for (const [number, shard] of this.#shards) {
       const isSurplus = shard.replica !== 'absent' && this.#isSurplus(number, nodes);
       if (isSurplus) this.#served.delete(number);
       else if (shard.replica === 'complete' && !this.#dropping.has(number)) this.#served.add(number);
       if (shard.replica === 'unknown' || this.#surrendering.has(number)) continue;
       if (isSurplus) void this.#surrender(number, shard);
-      else if (shard.replica === 'absent' && (holdsAll || members[number]?.includes(this.#self)))
-        shard.hold(number > this.#first.lastUsedShard);
+      else if (shard.replica === 'absent' && this.#isDue(number, nodes)) shard.hold(number > this.#first.lastUsedShard);
     }
+  }
+
+  #isDue(number: number, nodes: readonly KnownNode[]): boolean {
+    const { members } = this.record as ReplicasRecord;
+    if (members.length === 0) return this.#isSmallCluster(nodes);
+    if (number < members.length) return members[number].includes(this.#self);
+    // An added shard is placed only when all members have it. Until then, those that do would wait for its leader.
+    return this.#first.hasMetMembers && holdersOf(nodes.filter(isUp), number).length < replicasPerShard;
   }
 
   /** A member that joins a larger one waits for the record, which the leader is about to write. */
   #isSmallCluster(nodes: readonly KnownNode[]): boolean {
     if (!this.#first.hasMetMembers) return false;
-    return nodes.filter(isUp).length <= replicasPerShard || !allMembersHave({ nodes: () => nodes }, 'format-18');
+    return (
+      namesOf(nodes.filter(isUp)).length <= replicasPerShard || !allMembersHave({ nodes: () => nodes }, 'format-18')
+    );
   }
 
   #isSurplus(number: number, nodes: readonly KnownNode[]): boolean {

@@ -50,8 +50,10 @@ export class ReplicaPlacer {
     if (named.size <= replicasPerShard && up.every((name) => named.has(name))) return [];
     if (candidates.length < replicasPerShard || ![...named].every((name) => up.includes(name))) return placed;
     if (this.#host.lastUsedShard === 0) return plan(placed, candidates, nodes);
-    // Shards were added.
-    return count > placed.length ? [...placed, ...plan(placed, candidates, nodes).slice(placed.length)] : placed;
+    if (count <= placed.length) return placed;
+    // Shards were added. The members that restarted first hold them all, which matters only once they have data.
+    const lastKept = Math.max(placed.length - 1, this.#host.lastUsedShard);
+    return [...placed, ...plan(placed, candidates, nodes, lastKept).slice(placed.length)];
   }
 
   /** Spreads the replicas evenly over the members that are up, apart from removed ones and `without`. */
@@ -108,11 +110,17 @@ function asHeld(nodes: readonly KnownNode[]): Placed {
   );
 }
 
-function plan(before: Placed, candidates: readonly string[], nodes: readonly KnownNode[]): Placed {
+/** @param lastKept the holders of later shards get no preference */
+function plan(
+  before: Placed,
+  candidates: readonly string[],
+  nodes: readonly KnownNode[],
+  lastKept = Number.POSITIVE_INFINITY,
+): Placed {
   const length = Math.max(before.length, shardCount(nodes));
   const holders = Array.from({ length }, (_, shard) => holdersOf(nodes, shard));
   const all = holders.map((_, shard) => before[shard] ?? []);
-  return planReplicas(all, candidates, (name, shard) => holders[shard].includes(name));
+  return planReplicas(all, candidates, (name, shard) => shard <= lastKept && holders[shard].includes(name));
 }
 
 function isSame(a: Placed, b: Placed): boolean {
