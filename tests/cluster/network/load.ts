@@ -56,6 +56,7 @@ export class Load {
         } catch (error) {
           if (!(error instanceof LaneError)) throw error;
           if (!error.aborted) this.errors[error.code] = (this.errors[error.code] ?? 0) + 1;
+          process.stdout.write(`${new Date().toISOString()} ${name}: ${error.code}: ${error.message}\n`);
         }
         await passed(intervalMs);
       }

@@ -53,7 +53,8 @@ const site = new Site(
   ],
   scenario.isSpread ? hostNames.length : 1,
 );
-const tenant = scenario.isPlaced ? { 'x-queen-tenant': '7e7a2700-0000-4000-8000-000000000001' } : {};
+/** With this name, any three members each own some of the ephemeral queues. */
+const tenant = scenario.isPlaced ? { 'x-queen-tenant': '7e7a2700-0000-4000-8000-000000000002' } : {};
 const load = new Load(urls, slow ? undefined : endlessMs, tenant);
 /** The leader of each term of the first shard. */
 const terms = new Map<number, HostName>();
