@@ -175,7 +175,7 @@ faultAtMs = performance.now();
 const calm = new AbortController();
 const moving = scenario.isPlaced && keepMoving(calm.signal);
 await disturb(scenario);
-if (moving) {
+if (scenario.isPlaced) {
   const deletions = /its data directory here is deleted/;
   const hasMoved = async (): Promise<boolean> => (await site.loggedAtMs(deletions)).some((ms) => ms > faultAtMs);
   await eventually(hasMoved, stepTimeoutMs, 'a replica has moved');

@@ -1,5 +1,5 @@
 /** The network faults. The NATS server on `a` leads the stream, `b` is the leader unless stated, and `c` follows. */
-import { type Drop, allHostNames, type HostName, type Party, ports } from './network.ts';
+import { allHostNames, type Drop, type HostName, type Party, ports } from './network.ts';
 
 export interface Fault {
   readonly name: string;

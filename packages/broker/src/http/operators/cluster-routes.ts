@@ -5,8 +5,9 @@ import { type HandOverResult, idempotencyKeyHeader, type Placement, type Removed
 import * as v from 'valibot';
 import { clusterMembersJson, clusterStatusJson, type ShownCluster, tierJson } from '../../answers/mod.ts';
 import type { KnownNode, TierReport } from '../../engine/mod.ts';
-import { isRefused, orThrow } from '../../routing/called.ts';
+import { type Called, isRefused, orThrow } from '../../routing/called.ts';
 import type { ShardOwner } from '../../routing/shard-owner.ts';
+import { pause } from '../../routing/shard-time.ts';
 import { isOperator } from '../access/tenancy.ts';
 import type { Call } from '../call.ts';
 import * as field from '../exchange/body-schema.ts';
@@ -137,6 +138,17 @@ export const handOver = withBody(handOverBody, { name: 'bad hand-over body' }, (
   else exchange.fail('not_found', `there is no shard ${shard}; the last one is ${cluster.owners.length - 1}`);
 });
 
+/** A member is healthy a moment before the leader knows its shards, and a new leader hears of the members one by one. */
+const reportsMs = { max: 10_000, poll: 250 } as const;
+
+/** Undefined with one shard. */
+async function place({ cluster, time }: Services, isDryRun: boolean, without?: string): Called<Placement | undefined> {
+  for (const endMs = time.nowMs() + reportsMs.max; ; await pause(time, reportsMs.poll)) {
+    const result = await cluster?.options.further?.placer.rebalance(isDryRun, without);
+    if (!isRefused(result) || result.code !== 'retry' || time.nowMs() > endMs) return result;
+  }
+}
+
 const badRebalance = 'the body must be an object, with true or false in `dryRun` and the name of a broker in `without`';
 const rebalanceFields = {
   dryRun: v.optional(v.boolean(badRebalance), false),
@@ -148,7 +160,7 @@ const rebalanceBody = v.optional(field.object(rebalanceFields, { message: badReb
 export const rebalance = withBody(rebalanceBody, { name: 'bad rebalance body' }, (exchange, { dryRun, without }) => {
   const { cluster } = exchange.services;
   const run = async (): Promise<void> => {
-    const placement = await cluster?.options.further?.placer.rebalance(dryRun, without);
+    const placement = await place(exchange.services, dryRun, without);
     if (isRefused(placement)) exchange.refuse(placement);
     else exchange.answerValue(200, placement ?? ({ version: 0, moves: [] } satisfies Placement));
   };
@@ -177,7 +189,7 @@ export function removeMember(call: Call): void {
   if (node === null) return;
   const remove = async (): Promise<void> => {
     // First, because this broker may be the one that is removed, and only the leader can place replicas.
-    const placement = await cluster.options.further?.placer.rebalance(false, name);
+    const placement = await place(exchange.services, false, name);
     if (isRefused(placement)) {
       exchange.refuse(placement);
       return;

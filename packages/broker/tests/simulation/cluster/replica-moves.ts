@@ -70,7 +70,9 @@ export class ReplicaMoves {
   #place(): void {
     const without = [0, 1].map(() => this.#names[this.#random.integer(this.#names.length)]);
     const candidates = this.#names.filter((name) => !without.includes(name));
-    const members = planReplicas(this.#records.at(-1)?.members ?? [[], []], candidates, (name) => this.#copies.has(name));
+    const members = planReplicas(this.#records.at(-1)?.members ?? [[], []], candidates, (name) =>
+      this.#copies.has(name),
+    );
     this.#records.push({ version: versions.areIgnored ? 1 : this.#records.length + 1, members });
     this.#listener.note(`the replicas are placed on ${members[1]}`);
   }
