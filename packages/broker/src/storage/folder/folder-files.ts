@@ -147,7 +147,7 @@ export class FolderFiles {
     });
   }
 
-  /** The first segment has its space from the start, so the reserve is needed only later. */
+  /** At least a quarter of the first segment has its space from the start, so the reserve is needed only later. */
   #reserveBytes(): number {
     const { segmentBytes } = logOptions(this.#parts.logOptions);
     return this.#log.isOpen && this.#log.tail > segmentBytes / 8 ? segmentBytes + this.#snapshotBytes : 0;

@@ -21,7 +21,7 @@ import type { Disk, DiskFile, LogAddress } from '../../platform/ports/mod.ts';
 import type { LogOptions } from './log-options.ts';
 import { positionInSegment, segmentFolder, segmentPath, spareSegmentPath } from './segment-format.ts';
 
-type WriterOptions = Pick<LogOptions, 'segmentBytes' | 'zeroStepBytes' | 'largeWriteBytes'>;
+type WriterOptions = Pick<LogOptions, 'segmentBytes' | 'zeroStepBytes' | 'largeWriteBytes' | 'gatherMs'>;
 
 /** A file for a segment, and its length. */
 interface Spare {
@@ -87,7 +87,7 @@ export class SegmentWriter {
     await this.#closeFile();
     // The preparation may have failed for a reason that has passed, such as a full disk: try again.
     let spare = this.#spare === null ? null : await this.#spare;
-    if (spare === null || spare instanceof Error) spare = await this.#makeSpare(!isSudden);
+    if (spare === null || spare instanceof Error) spare = await this.#makeSpare(!isSudden, this.#base === null);
     this.#spare = null;
     this.#isPrepared = false;
     this.#file = spare.file;
@@ -133,8 +133,9 @@ export class SegmentWriter {
     await this.#disk.remove(spareSegmentPath);
   }
 
-  get #writesAreLarge(): boolean {
-    return this.#meanWriteBytes >= this.#options.largeWriteBytes;
+  /** Zeros would double the bytes of large writes. Gathered writes are rare, and no request waits for them. */
+  get #needsZeros(): boolean {
+    return this.#options.gatherMs === 0 && this.#meanWriteBytes < this.#options.largeWriteBytes;
   }
 
   /**
@@ -144,7 +145,7 @@ export class SegmentWriter {
   #withZeros(bytes: Uint8Array, end: number): Uint8Array {
     const { segmentBytes, largeWriteBytes } = this.#options;
     const zeros = Math.min(largeWriteBytes, segmentBytes - end);
-    if (end <= this.#fileBytes || zeros <= 0 || this.#writesAreLarge) return bytes;
+    if (end <= this.#fileBytes || zeros <= 0 || !this.#needsZeros) return bytes;
     const longer = new Uint8Array(bytes.length + zeros);
     longer.set(bytes);
     return longer;
@@ -171,13 +172,15 @@ export class SegmentWriter {
     if (file !== null) await file.close();
   }
 
-  async #makeSpare(hasZeros = true): Promise<Spare> {
+  async #makeSpare(hasZeros = true, isFirst = false): Promise<Spare> {
     const { segmentBytes, zeroStepBytes } = this.#options;
+    // A new log has no reserve of disk space yet, so it gets room until that is filled.
+    const roomBytes = isFirst ? segmentBytes / 4 : 0;
     const file = await this.#disk.open(spareSegmentPath, 'create', 'durable');
     try {
       const zeros = new Uint8Array(Math.min(zeroStepBytes, segmentBytes));
       let bytes = 0;
-      while (hasZeros && bytes < segmentBytes && !this.#stopping && !this.#writesAreLarge) {
+      while (hasZeros && bytes < segmentBytes && !this.#stopping && (this.#needsZeros || bytes < roomBytes)) {
         const step = zeros.subarray(0, Math.min(zeros.length, segmentBytes - bytes));
         // Zeros must not use up the last free room, or the reserve.
         if ((await this.#disk.space()).freeBytes < 2 * step.length) break;
