@@ -14,6 +14,8 @@ import type { ReservedDisk } from '../reserve.ts';
 const lookMs = 500;
 /** An idle shard skips this many checks in a row. */
 const idleSkipsMax = 9;
+/** While the disk has room and the reserve was whole, this many checks in a row do not list its files. */
+const listSkipsMax = 9;
 /** Largest share of a small disk that the reserve takes. */
 const reserveShareMax = 1 / 16;
 /**
@@ -40,6 +42,8 @@ export class DiskWatermark {
   /** Used share at the last look, including the bytes that the reserve lacks. */
   #usedShare = 0;
   #missingBytes = 0;
+  /** The size of the reserve when it was last listed, and the checks since. */
+  #listed = { bytes: 0, skips: 0 };
   /** Bytes by which the log may grow after the last look until the disk is full. */
   #roomBytes = Number.POSITIVE_INFINITY;
   /** Tail of the log at the last look, and its latest tail; null until the log is known. */
@@ -88,6 +92,7 @@ export class DiskWatermark {
   async start(): Promise<void> {
     this.#isStopped = false;
     this.#logTail = null;
+    this.#listed = { bytes: 0, skips: 0 };
     await this.#look();
     this.#later();
   }
@@ -121,9 +126,12 @@ export class DiskWatermark {
       const space = await disk.space();
       const { totalBytes, usedShare } = space;
       const wantedBytes = this.#wantedBytes(space);
-      const reservedBytes = wantedBytes === 0 ? 0 : await disk.reservedBytes();
+      const reservedBytes = wantedBytes === 0 ? 0 : await this.#reservedBytes(space, wantedBytes);
       // The segments or the snapshots have become much smaller.
-      if (!this.#full && reservedBytes > 2 * wantedBytes + reserveFileBytes.max) await disk.shrink(wantedBytes);
+      if (!this.#full && reservedBytes > 2 * wantedBytes + reserveFileBytes.max) {
+        await disk.shrink(wantedBytes);
+        this.#listed.bytes = 0;
+      }
       this.#missingBytes = Math.max(0, wantedBytes - reservedBytes);
       this.#usedShare = usedShare + this.#missingBytes / Math.max(totalBytes, 1);
       this.#roomBytes = (fullShare - this.#usedShare) * totalBytes;
@@ -139,6 +147,13 @@ export class DiskWatermark {
     if (this.#usedShare >= fullShare) {
       this.#setFull(`${this.#percent()}: pushes are refused until it is below ${freeShare * 100} %`);
     } else if (this.#missingBytes === 0) this.#setFree();
+  }
+
+  async #reservedBytes({ usedShare }: DiskSpace, wantedBytes: number): Promise<number> {
+    const { bytes, skips } = this.#listed;
+    const maySkip = !this.#full && usedShare < this.#parts.freeShare && bytes >= wantedBytes && skips < listSkipsMax;
+    this.#listed = maySkip ? { bytes, skips: skips + 1 } : { bytes: await this.#parts.disk.reservedBytes(), skips: 0 };
+    return this.#listed.bytes;
   }
 
   #wantedBytes({ totalBytes }: DiskSpace): number {
