@@ -56,7 +56,8 @@ test('what was appended is read back after a restart, in order, through many seg
 test('gathered writes bring no zeros, apart from the room that a new log starts with', async () => {
   const disk = new SimulatedDisk();
   const log = await openLog(disk, { ...smallOptions, gatherMs: 1 });
-  const lengthsFrom = (first: number): number[] => disk.trace.slice(first).map((operation) => Number(/^write \d+ (\d+)/.exec(operation)?.[1] ?? 0));
+  const lengthsFrom = (first: number): number[] =>
+    disk.trace.slice(first).map((operation) => Number(/^write \d+ (\d+)/.exec(operation)?.[1] ?? 0));
   await durable(log, append(log, 20).sequence);
   assert.ok(lengthsFrom(0).reduce((sum, length) => sum + length) >= (smallOptions.segmentBytes as number) / 4);
   const first = disk.trace.length;
