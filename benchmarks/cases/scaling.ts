@@ -107,6 +107,12 @@ interface Servers {
   end(): Promise<unknown>;
 }
 
+/** Gives each shard its own thread, whatever the number of cores. */
+function withThreadPerShard(options: BenchOptions, shards: number): BenchOptions {
+  const source = `import { setEnvironmentData } from 'node:worker_threads'; setEnvironmentData('lanemq.cores', ${shards});`;
+  return { ...options, nodeArgs: [...options.nodeArgs, `--import=data:text/javascript,${encodeURIComponent(source)}`] };
+}
+
 async function startServers(options: BenchOptions, { brokers, shards, variant }: Setup): Promise<Servers> {
   const build = options.baseline === null ? options : { ...options, entry: resolve(options.baseline, 'bin/lanemq.js') };
   if (brokers === 1) {
@@ -146,7 +152,10 @@ async function startLoads(
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
 
 async function measure(options: BenchOptions, setup: Setup): Promise<Record<string, number>> {
-  const servers = await startServers(options, setup);
+  const servers = await startServers(
+    setup.variant === 'confined' ? withThreadPerShard(options, setup.shards) : options,
+    setup,
+  );
   const loads = await startLoads(options, setup, servers);
   const run = (mayContinue: (messages: number) => boolean) =>
     Promise.all(loads.map((load) => load.run((messages) => mayContinue(messages * loads.length)))).then(sum);
