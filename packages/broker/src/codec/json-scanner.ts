@@ -4,8 +4,6 @@
  *
  * The caller must have checked that the bytes are valid UTF-8. The scanner is iterative: it uses one byte per open
  * container, and refuses input nested deeper than its limit.
- *
- * Measured on Node 20: long strings 2.4 GB/s, objects of short strings and numbers 0.7 GB/s.
  */
 
 const faults = {

@@ -11,10 +11,7 @@ import { utf8BytesMax, writeUtf8 } from './utf8.ts';
 /** Largest buffer that a writer keeps after `take` and `reset`. */
 export const keptBytesMax = 1024 * 1024;
 
-/**
- * Up to these lengths a loop, at 1 to 2 ns per byte, is faster than `set`, which takes 18 ns for a whole array and 45
- * ns for a part of one, whatever the length (measured, Node 20).
- */
+/** Up to these lengths a loop is faster than `set`, which has a fixed cost that is higher for a part of an array. */
 const loopWholeMax = 8;
 const loopPartMax = 24;
 

@@ -26,7 +26,7 @@ import type { MessageMemory } from './message-memory.ts';
 import { exceeds, minus, type Size, sizeOf, sumOf } from './size.ts';
 
 /**
- * Memory beside payloads and names, in bytes: growth of the process on Node 20, rounded up. For a message that includes what blocks of payloads
+ * Memory beside payloads and names, in bytes: an estimate of the growth of the process. For a message that includes what blocks of payloads
  * hold beside those that are in use.
  */
 const memoryOf = { queue: 2048, message: 512, partition: 400, group: 800, delivery: 150 } as const;
