@@ -62,10 +62,10 @@ async function measure(options: BenchOptions, count: number): Promise<Row> {
   await addPartitions(client, options.partitions ?? 1_000_000);
   await delay(settleMs);
   const memory = usage('rssBytes').map((bytes, i) => (bytes - rssBefore[i]) / 2 ** 20);
-  const disk = brokers.map((_, i) => diskMiB(join(folder, `b${i + 1}`)));
   await client.close();
   await Promise.all(added.map((broker) => broker.stop()));
   await cluster.end();
+  const disk = brokers.map((_, i) => diskMiB(join(folder, `b${i + 1}`)));
   rmSync(folder, { recursive: true });
   return {
     brokers: count,
@@ -112,6 +112,7 @@ async function addPartitions(client: sdk.LaneClient, partitions: number): Promis
   }
 }
 
+/** Without each replica's reserve, which is filled in the background. */
 function diskMiB(folder: string): number {
-  return Number.parseInt(execFileSync('du', ['-sk', folder], { encoding: 'utf8' }), 10) / 1024;
+  return Number.parseInt(execFileSync('du', ['-sk', '--exclude=reserve', folder], { encoding: 'utf8' }), 10) / 1024;
 }

@@ -126,7 +126,7 @@ export class Heartbeats {
   async #tick(): Promise<void> {
     this.listMembers();
     this.members.tick();
-    for (const readiness of this.readiness) readiness.tick();
+    for (const readiness of this.readiness) readiness.tick(this.parts.owners[0].isCutOff);
     this.#handOverIfInMinority();
     // A busy shard must not delay the heartbeat.
     const use = await Promise.race([this.listener?.tick(), pause(this.parts.time, heartbeatMs / 2)]);

@@ -14,6 +14,8 @@ import type { ShardTime } from './shard-time.ts';
 const unansweredMs = 1500;
 /** A report that is older does not show that its sender still leads. */
 const recentMs = 750;
+/** If no member has seen a leader at work for so long, the shard has none. */
+const heardOfMs = 5000;
 /** Keeps members that all cannot reach each other from passing the leadership around. */
 const handOverEveryMs = 30_000;
 /** A broker that is so many entries behind, or does not replicate at all, for so long leaves the work to others. */
@@ -35,6 +37,7 @@ export class Readiness {
   /** When a leader last reported, and since when this member is far behind it. */
   #servedMs = Number.NEGATIVE_INFINITY;
   #behindSinceMs = Number.POSITIVE_INFINITY;
+  #heardOfLeaderMs = Number.NEGATIVE_INFINITY;
   #leaderSequence = 0;
   #leaderEpoch = 0;
   #hasJoined = false;
@@ -56,7 +59,7 @@ export class Readiness {
     this.#behindSinceMs = Number.POSITIVE_INFINITY;
   }
 
-  tick(): void {
+  tick(isFirstCutOff = false): void {
     this.#noteLeading();
     const { isSelf, named, node, view } = this.#owner;
     // A new leader gets one more heartbeat: it may just have restarted.
@@ -67,13 +70,21 @@ export class Readiness {
       return;
     }
     if (isSilent && node !== null) this.#owner.silent();
+    if (this.#members.shards !== undefined && this.#owner.shard > 0 && this.facts === null) {
+      this.#tickWithoutReplica(isFirstCutOff);
+      return;
+    }
     const { sharedLog } = view.facts();
     // After a hand-over, a member does not read the shared log until it has opened its data again, which can take long.
     const hasHandedOver = this.#time.nowMs() - this.#handedOverMs < handOverEveryMs;
-    // Without an open replica, it learns of a leader only from the other members.
-    const isBlind = this.#members.shards !== undefined && this.#owner.shard > 0 && this.facts === null;
-    const mayMissLeader = sharedLog === 'unreachable' || hasHandedOver || isBlind;
+    const mayMissLeader = sharedLog === 'unreachable' || hasHandedOver;
     if (sharedLog === 'receiving' ? isSilent : mayMissLeader && !this.#members.reachesMajority) this.#cutOff();
+  }
+
+  /** No frames show whether a leader is at work. So the first shard tells a member that is cut off from a shard whose holders are all down. */
+  #tickWithoutReplica(isFirstCutOff: boolean): void {
+    if (isFirstCutOff) this.#cutOff();
+    else if (this.#time.nowMs() - this.#heardOfLeaderMs > heardOfMs) this.#owner.endCutOff();
   }
 
   /** A leader that keeps its lease in the shared log is of no use to members that cannot reach it. */
@@ -100,6 +111,7 @@ export class Readiness {
 
   /** Takes the `activeLeader` of another member. */
   hearOfLeader(url: string): void {
+    this.#heardOfLeaderMs = this.#time.nowMs();
     if (!this.#members.reaches(url)) this.#cutOff();
   }
 

@@ -156,6 +156,13 @@ export class ShardOwner extends KnownOwner {
     this.#changed();
   }
 
+  /** Requests wait for an owner again. */
+  endCutOff(): void {
+    if (!this.#isCutOff) return;
+    this.#isCutOff = false;
+    this.onChange();
+  }
+
   #changed(): void {
     const logged = this.view.owner?.url;
     if (logged !== this.#logged) {

@@ -80,19 +80,20 @@ async function startCluster(furtherLeaders: readonly string[] = []) {
     });
     const isReady = (): boolean => {
       const [report, ...others] = heartbeats.readiness.map((each) => each.health({ state: 'healthy' } as never));
-      const services = { cluster: { owners }, health: () => ({ report }) };
-      return isServing(services as never, others.map((health) => ({ health })) as never);
+      const services = { cluster: { owners, heartbeats }, health: () => ({ report }) };
+      return isServing(services as never, others.map((health, i) => ({ health, shard: i + 1 })) as never);
     };
     const ephemeral = new EphemeralMember(heartbeats, {
       local: async () => [] as never,
       definition: async () => null,
       isHealthy: isReady,
+      shards: () => (further.some(({ view }) => !view.isHeld) ? [0] : undefined),
       log: () => undefined,
       warnSeldom: assert.fail,
     });
     // The members do not tick at the same moment.
     after(150 * urls.indexOf(url), () => heartbeats.start());
-    return { facts, view, listeners, owner, ephemeral, isReady };
+    return { facts, view, listeners, owner, further, ephemeral, isReady };
   };
   const members = Object.fromEntries(urls.map((url) => [url, start(url)]));
   const elect = (leader: string, informed = urls): void => {
@@ -261,4 +262,19 @@ it('members that hold ephemeral queues agree on their owners, whichever links ar
     await pass(2 * detectionMs);
     assert.deepEqual(placements(), ['abc', 'abc', 'abc'], context);
   }
+});
+
+it('a shard whose holders are all down costs a member without it its readiness only while that is cut off itself', async () => {
+  const { c, pass, sever, heal, ready } = await startCluster(['a']);
+  Object.assign(c.further[0].view, { isHeld: false, owner: null });
+  Object.assign(c.facts, { replicas: { version: 1, held: [], complete: [] } });
+  await pass(detectionMs);
+  assert.equal(c.further[0].node?.url, 'a');
+  sever('ca', 'ac', 'cb', 'bc');
+  await pass(2 * detectionMs);
+  assert.deepEqual([c.isReady(), c.further[0].holdMs], [false, 0]);
+  sever('ab', 'ba');
+  heal(['cb', 'bc']);
+  await pass(4 * detectionMs);
+  assert.deepEqual([ready().includes('c'), c.further[0].holdMs], [true, 15_000]);
 });

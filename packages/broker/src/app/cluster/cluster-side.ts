@@ -28,6 +28,7 @@ import type { BrokerConfig } from '../../platform/config/mod.ts';
 import { version } from '../../platform/config/version.ts';
 import { tickMs } from '../../platform/ports/mod.ts';
 import type { NodeDisk } from '../../platform/system/node-disk.ts';
+import { collectGarbage } from '../../platform/system/system-memory.ts';
 import { callerFor, erasureBoundUs, type Shard } from '../../runtime/mod.ts';
 import { reportSync } from '../../storage/backup/replica-sync.ts';
 import type { Membership } from '../../storage/folder/membership.ts';
@@ -246,6 +247,8 @@ export class ClusterSide implements ClusterView {
     for (const { url } of this.others()) this.#nodes.forget(url);
     this.member.forgetFolder();
     await folder.discard(() => eraseFolder(dataDisk));
+    // A thread whose shards are all parked would keep the state's memory for long.
+    collectGarbage();
     log('info', 'the shard is placed on other members, and its data directory here is deleted');
   }
 
