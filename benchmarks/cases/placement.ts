@@ -1,5 +1,6 @@
 /** What each broker of a cluster of three and of six spends on the same load in one spread queue with twelve shards. */
 import { execFileSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -18,6 +19,7 @@ const roundMs = 200;
 const partitionsPerPush = 5000;
 /** Time for the brokers to write what they have gathered, and to collect garbage. */
 const settleMs = 3000;
+const history = { lanes: 2400, payloadBytes: 200_000 } as const;
 const leadersMs = 60_000;
 
 type Row = Record<string, number>;
@@ -62,6 +64,7 @@ async function measure(options: BenchOptions, count: number): Promise<Row> {
   await addPartitions(client, options.partitions ?? 1_000_000);
   await delay(settleMs);
   const memory = usage('rssBytes').map((bytes, i) => (bytes - rssBefore[i]) / 2 ** 20);
+  await addHistory(client);
   await client.close();
   await Promise.all(added.map((broker) => broker.stop()));
   await cluster.end();
@@ -110,6 +113,16 @@ async function addPartitions(client: sdk.LaneClient, partitions: number): Promis
     const items = Array.from({ length: partitionsPerPush }, (_, i) => ({ partition: `device-${from + i}`, value: 0 }));
     await client.queue(steadyQueue).pushMany(items);
   }
+}
+
+/** Random payloads, so that the data outweighs the space that each shard allocates in advance. */
+async function addHistory(client: sdk.LaneClient): Promise<void> {
+  const push = (lane: number) => {
+    const value = randomBytes(history.payloadBytes * 0.75).toString('base64');
+    return client.queue(steadyQueue).partition(`history-${lane}`).push(value);
+  };
+  for (let from = 0; from < history.lanes; from += producers)
+    await Promise.all(Array.from({ length: producers }, (_, i) => push(from + i)));
 }
 
 /** Without each replica's reserve, which is filled in the background. */

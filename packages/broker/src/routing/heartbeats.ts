@@ -18,7 +18,7 @@ export type Use = readonly (readonly EphemeralUse[])[];
 
 /** What a member says in requests and responses alike. Part of the peer protocol. */
 interface Status {
-  /** By shard; null = it does not hold the shard, or has not joined it yet. */
+  /** By shard; null = it has not joined the shard, the receiver does not hold it, or a report has the same facts. */
   readonly facts?: readonly (NodeFacts | null)[];
   /** `Readiness.activeLeader` by shard. */
   readonly leaders?: readonly (string | null)[];
@@ -155,7 +155,10 @@ export class Heartbeats {
 
   /** Sends one heartbeat, and calls `done` whatever becomes of it. */
   send(url: string, use: Use | null, done: () => void): Cancel {
-    const argument: HeartbeatRequest = { from: this.members.heartbeat(), use, ...this.#status() };
+    // A member without a replica learns enough of a shard from responses.
+    const { replicas } = this.parts.owners[0].view.nodes().find((node) => node.url === url) ?? {};
+    const status = this.#status((shard) => replicas?.held.includes(shard) !== false);
+    const argument: HeartbeatRequest = { from: this.members.heartbeat(), use, ...status };
     const sink: MemberSink = {
       answered: (response) => {
         this.#hearResponse(response as HeartbeatResponse);
@@ -167,9 +170,10 @@ export class Heartbeats {
     return this.parts.transport.call(url, { name: 'heartbeat', argument }, sink);
   }
 
-  #status(): Status {
+  /** @param isTold selects the further shards whose facts are sent */
+  #status(isTold: (shard: number) => boolean): Status {
     return {
-      facts: this.readiness.map(({ facts }) => facts),
+      facts: this.readiness.map((each, shard) => (shard === 0 || isTold(shard) ? each.facts : null)),
       leaders: this.readiness.map(({ activeLeader }) => activeLeader),
       reached: this.members.reached,
       unreached: this.members.unreached,
@@ -230,10 +234,14 @@ export class Heartbeats {
       const own = facts[shard];
       if (own) view.hear(own);
       // A member that has opened the first shard can forward to the others, whether it has a replica of them or not.
-      return view.decidesHere && (own || facts[0]?.replicas) ? view.report() : null;
+      const replicas = facts[0]?.replicas;
+      if (!view.decidesHere || !(own || replicas)) return null;
+      const report = view.report();
+      const isHeld = shard === 0 || own || replicas?.held.includes(shard);
+      return isHeld ? report : { ...report, nodes: report.nodes.slice(0, 1) };
     });
     this.#hearStatus(request, from.url);
     this.listener?.heard(from.url, use);
-    return { ...this.members.heartbeat(), ...this.#status(), reports };
+    return { ...this.members.heartbeat(), ...this.#status((shard) => reports[shard] === null), reports };
   }
 }

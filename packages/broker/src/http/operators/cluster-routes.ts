@@ -158,16 +158,15 @@ const rebalanceBody = v.optional(field.object(rebalanceFields, { message: badReb
 
 /** POST /api/v1/raft/rebalance */
 export const rebalance = withBody(rebalanceBody, { name: 'bad rebalance body' }, (exchange, { dryRun, without }) => {
-  const { cluster } = exchange.services;
   const run = async (): Promise<void> => {
     const placement = await place(exchange.services, dryRun, without);
+    const answer = (): void => exchange.answerValue(200, placement ?? ({ version: 0, moves: [] } satisfies Placement));
     if (isRefused(placement)) exchange.refuse(placement);
-    else exchange.answerValue(200, placement ?? ({ version: 0, moves: [] } satisfies Placement));
+    else if (dryRun) answer();
+    else whenNoted(exchange, answer);
   };
-  if (cluster === null) exchange.fail('conflict', alone);
-  else if (without !== undefined && nodeNamed(exchange, without) === null) return;
-  else if (dryRun) void run();
-  else whenNoted(exchange, () => void run());
+  if (exchange.services.cluster === null) exchange.fail('conflict', alone);
+  else if (without === undefined || nodeNamed(exchange, without) !== null) void run();
 });
 
 /** Tells the broker that decides, for each shard. The first shard comes last: this broker decides there, and answers. */
@@ -187,16 +186,15 @@ export function removeMember(call: Call): void {
   const [name] = call.names;
   const node = nodeNamed(exchange, name);
   if (node === null) return;
-  const remove = async (): Promise<void> => {
-    // First, because this broker may be the one that is removed, and only the leader can place replicas.
-    const placement = await place(exchange.services, false, name);
-    if (isRefused(placement)) {
-      exchange.refuse(placement);
-      return;
-    }
+  const remove = async (placement: Placement | undefined): Promise<void> => {
     await removeFromAll(exchange.services, node);
     const leaderId = cluster.owners[0].node?.node ?? null;
     exchange.answerValue(200, { removed: name, leaderId, ...(placement && { placement }) } satisfies RemovedNode);
   };
-  whenNoted(exchange, () => void remove().catch((error: Error) => exchange.fail('outcome_unknown', error.message)));
+  const fail = (error: Error): void => exchange.fail('outcome_unknown', error.message);
+  // First, because this broker may be the one that is removed, and only the leader can place replicas.
+  place(exchange.services, false, name).then((placement) => {
+    if (isRefused(placement)) exchange.refuse(placement);
+    else whenNoted(exchange, () => void remove(placement).catch(fail));
+  }, fail);
 }

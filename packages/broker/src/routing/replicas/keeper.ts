@@ -36,6 +36,8 @@ export interface FirstShard extends Pick<ClusterView, 'nodes'> {
 export class ReplicaKeeper {
   /** The newest that this member has read; null = none yet. */
   record: ReplicasRecord | null = null;
+  /** What this member tells the others, as of the last tick or decision to delete. */
+  report: HeldShards | undefined;
   /** Resolves with false once this member has handed over all ephemeral queues of the shard's tenants. */
   holdsQueues: (shard: number) => Promise<boolean> = async () => false;
   readonly #self: string;
@@ -63,7 +65,7 @@ export class ReplicaKeeper {
     return { version, moves: movesTo(members, this.#first.nodes()) };
   }
 
-  get report(): HeldShards | undefined {
+  #reportNow(): HeldShards | undefined {
     const numbers = (...states: readonly KeptShard['replica'][]): number[] =>
       [...this.#shards].flatMap(([number, { replica }]) => (states.includes(replica) ? number : []));
     if (this.record === null || numbers('unknown').length > 0) return undefined;
@@ -74,8 +76,9 @@ export class ReplicaKeeper {
   /** Call it regularly. */
   tick(): void {
     const record = this.#first.replicas;
+    this.record = record ?? this.record;
+    this.report = this.#reportNow();
     if (record === null) return;
-    this.record = record;
     const nodes = this.#first.nodes();
     for (const [number, shard] of this.#shards) {
       const isSurplus = shard.replica !== 'absent' && this.#isSurplus(number, nodes);
@@ -125,6 +128,7 @@ export class ReplicaKeeper {
       if (shard.decidesHere) await shard.handOver('');
       else {
         this.#dropping.add(number);
+        this.report = this.#reportNow();
         await shard.drop();
       }
     } catch {
