@@ -74,6 +74,22 @@ class Client {
 }
 
 describe('a spread queue', () => {
+  it('does not take a new tenant for deleted while its first spread queue is made', async (t) => {
+    const broker = await BrokerProcess.pooled(settings);
+    t.after(() => broker.dispose());
+    for (let round = 0; round < 60; round++) {
+      const client = new Client(broker, crypto.randomUUID());
+      const put = async (): Promise<void> => {
+        // The home shard must hear of the tenant only after the change has begun.
+        for (let i = 0; i < round % 6; i++) await broker.client.request('GET', '/health');
+        const { status, body } = await client.send('PUT', '/api/v1/kv/n/x', { value: 1, ttlSeconds: 60 });
+        assert.equal(status, 200, JSON.stringify(body));
+      };
+      const [configured] = await Promise.all([client.configure(), put()]);
+      assert.equal(configured.status, 200);
+    }
+  });
+
   it('can be made when consumers wait for it already', async () => {
     const client = new Client(await BrokerProcess.pooled(settings));
     const waiting = client.send('GET', `${newest}&wait=true&timeout=60000`);

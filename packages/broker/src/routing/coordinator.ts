@@ -174,6 +174,9 @@ export class Coordinator {
     work: (fenced: TenantPlacements) => Called<Response>,
   ): Called<Response> {
     const placement = { queue, width, state: 'changing' } as const;
+    // Routers may see the first epoch before its fence arrives. A shard takes an unknown tenant with an epoch for a deleted one.
+    const unknown = current.epoch === 0 ? await this.#fence(current, noQueue) : null;
+    if (unknown !== null && !unknown.isStale) return unknown;
     let response: Response | Refusal | undefined;
     try {
       const marked = await this.#place(current, placement);
