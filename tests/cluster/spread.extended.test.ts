@@ -221,10 +221,13 @@ describe('spread queues in a cluster', { skip: withoutNats }, () => {
 
   it('deletes a tenant from all shards', async () => {
     const leader = await cluster.owner(cluster.brokers, 0);
+    const isPlaced = async () => (await via(leader, operator).send('GET', 'raft/members')).placement?.version > 0;
+    await until(isPlaced, 'the replicas are placed');
     await via(leader, operator).send('DELETE', 'resources/tenant', { tenant: named });
     await via(leader).configure('old');
     await via(leader).expect('old', '', 0);
     await via(leader).push('old', 'new');
-    await via(leader).expect('old', 'new', 3);
+    // With four members, a new tenant's queues leave out shard 0.
+    await via(leader).expect('old', 'new', 2);
   });
 });
