@@ -4,7 +4,9 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import type { ClusterMembers, Health } from '@lanemq/protocol';
+import { chromium } from 'playwright-core';
 import { BrokerProcess } from '../support/broker-process.ts';
+import { browserPath, withoutBrowser } from '../support/chromium.ts';
 import { eventually } from '../support/clock.ts';
 import { BrokerCluster } from '../support/cluster/broker-cluster.ts';
 import { ClusterLoad } from '../support/cluster/cluster-load.ts';
@@ -129,6 +131,17 @@ describe('replicas in a cluster of more than three', { skip: withoutNats }, () =
       assert.deepEqual(measured, [0, ...onDisk(broker)]);
     }
     await command('status');
+  });
+
+  it('shows them in the dashboard', { skip: withoutBrowser }, async () => {
+    await using browser = await chromium.launch({ executablePath: browserPath() });
+    const page = await browser.newPage();
+    await page.goto(`${cluster.brokers[4].url}/#/broker`);
+    for (const shard of further) {
+      const holders = cluster.brokers.flatMap((broker, i) => (onDisk(broker).includes(shard) ? `b${i + 1}` : []));
+      const row = page.getByRole('row').filter({ has: page.getByRole('rowheader', { name: `${shard}`, exact: true }) });
+      await row.getByRole('cell', { name: holders.join(', ') }).waitFor();
+    }
   });
 
   it('drains members until three hold everything again', async () => {

@@ -488,7 +488,7 @@ export const optionTable = {
     min: 1,
     max: 64,
     meaning:
-      'Number of shards for named tenants, each with its own log. Can be increased on restart, never ' +
+      'Number of shards for named tenants and spread queues, each with its own log. Can be increased on restart, never ' +
       'decreased. Memory limits apply per shard. Must be equal across a cluster.',
   },
   cluster: {
