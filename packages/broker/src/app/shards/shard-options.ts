@@ -19,6 +19,7 @@ import { SystemMemory } from '../../platform/system/system-memory.ts';
 import { onTicks } from '../../platform/system/ticker.ts';
 import type { HousekeepingOptions, ShardOptions } from '../../runtime/mod.ts';
 import type { KeptFolderParts } from '../../storage/folder/kept-folder.ts';
+import { roomForRows } from '../../storage/folder/snapshots.ts';
 import { routes } from '../routes.ts';
 
 /** EX_SOFTWARE of sysexits.h. */
@@ -37,6 +38,9 @@ export function folderOptions(
   const { segmentBytes, tailBytes, coldBytes, diskFullShare, diskFreeShare } = config;
   const gatherMs = isClustered ? sharedLogGatherMs : 0;
   return {
+    // A member opens a shard anew at each hand-over and move. glibc then reuses freed memory for its empty tables, and must
+    // clear it, so they take real memory. The shards therefore divide that room among them.
+    rowsAtFirst: roomForRows >> (isClustered ? Math.ceil(Math.log2(config.shards)) : 0),
     ...tableCapacity(),
     diskFullShare,
     diskFreeShare,
