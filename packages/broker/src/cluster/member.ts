@@ -74,8 +74,8 @@ export interface MemberParts extends ClusterHost {
 /** While this folder exists in a data folder, a copy was broken off, and whatever else is there is of no use. */
 export const unfinishedCopy = 'unfinished';
 
-/** Frames at the end of the log among which the owner presents itself: it does so twice a second. */
-const newestFrames = 200;
+/** Frames that are read at a time in search of the leader's last heartbeat, which two seconds of entries may follow. */
+const pageFrames = 200;
 
 /** Who decides, as far as this broker knows. */
 export interface Ownership {
@@ -486,11 +486,13 @@ export class ClusterMember {
   async #findPeer({ first, last }: SharedLogEnds, known: Membership | null): Promise<string> {
     const { plain, options } = this.#parts;
     const owners: Owner[] = [];
-    await this.#readThrough(Math.max(first - 1, last - newestFrames), last, (_, bytes) => {
-      const frame = decodeFrame(bytes, plain);
-      if (known !== null && frame.history !== known.history) this.#refuse('it belongs to another cluster');
-      if (frame.kind === frameKind.alive || frame.kind === frameKind.claim) owners.push(decodeFacts<Owner>(frame));
-    });
+    for (let end = last; owners.length === 0 && end >= first; end -= pageFrames) {
+      await this.#readThrough(Math.max(first - 1, end - pageFrames), end, (_, bytes) => {
+        const frame = decodeFrame(bytes, plain);
+        if (known !== null && frame.history !== known.history) this.#refuse('it belongs to another cluster');
+        if (frame.kind === frameKind.alive || frame.kind === frameKind.claim) owners.push(decodeFacts<Owner>(frame));
+      });
+    }
     const owner = owners.at(-1);
     if (owner === undefined || owner.url === options.url)
       throw new NoMember('there is no leader to copy the data directory from');

@@ -630,6 +630,18 @@ describe('an idle shard', () => {
     assert.equal(new Set(await cluster.hashes()).size, 1);
   });
 
+  it('lets a new member copy the leader when hundreds of frames follow the last heartbeat', async () => {
+    const { cluster, leader } = await idleCluster();
+    const { scheduler, disks, processes } = cluster;
+    await cluster.run(leader.connection.trim(3));
+    for (let i = 0; i < 220; i++) await cluster.run(cluster.push(leader));
+    disks.push(new SimulatedDisk({ seed: 1, scheduler, latencyMsMax: 1 }));
+    cluster.start(3);
+    await scheduler.advance(2000);
+    assert.doesNotMatch(cluster.lines.join('\n'), /no leader to copy/);
+    assert.equal(processes[3].member.isFollowing, true);
+  });
+
   it('ignores keepalives that are damaged or of another epoch', async () => {
     const { cluster, leader, followers } = await idleCluster();
     const last = decodeFrame(cluster.log.frames.at(-1), plain);
