@@ -46,8 +46,9 @@ export class ReplicaPlacer {
     const count = shardCount(nodes);
     const candidates = candidatesAmong(nodes);
     if (placed.length === 0) return up.length > replicasPerShard ? asHeld(nodes) : placed;
-    // The cluster has shrunk to three, which all hold everything.
-    if (named.size <= replicasPerShard && up.every((name) => named.has(name))) return [];
+    // The cluster has shrunk to three, which all hold everything. While they copy, only the record shows the moves.
+    const hasShrunk = named.size <= replicasPerShard && up.every((name) => named.has(name));
+    if (hasShrunk) return movesTo(placed, nodes).length === 0 ? [] : placed;
     if (candidates.length < replicasPerShard || ![...named].every((name) => up.includes(name))) return placed;
     if (this.#host.lastUsedShard === 0) return plan(placed, candidates, nodes);
     if (count <= placed.length) return placed;

@@ -140,4 +140,10 @@ describe('the leader of shard 0', () => {
     const removed = node('d', [], { mayDecide: false });
     assert.deepEqual(await placedAfterTick([[], abc, abc], [...full(abc), removed]), [[], abc, abc]);
   });
+
+  it('keeps the record until those three have their copies, because it lists the moves', async () => {
+    const copying = node('c', [], { replicas: { version: 1, held: [1, 2], complete: [1] } });
+    const nodes = [...full(['a', 'b']), copying, ...full(['dead'], { heardMs: 9000 })];
+    assert.deepEqual(await placedAfterTick([[], abc, abc], nodes), [[], abc, abc]);
+  });
 });
