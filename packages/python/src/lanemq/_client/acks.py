@@ -1,11 +1,11 @@
-"""Sends a consumer's acks. One batch travels at a time, so acks keep their order, and quick ones share a request."""
+"""Sends a consumer's acks. One batch travels to a shard at a time, so acks keep their order and share requests."""
 
 from __future__ import annotations
 
 import asyncio
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Awaitable, Callable, Iterable
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from itertools import accumulate, chain
 from typing import Any, NamedTuple
 
@@ -42,6 +42,19 @@ class _Entry(NamedTuple):
         return shard_of_id(self.message._wire["partitionId"])
 
 
+@dataclass
+class _Backlog:
+    """The acks for one shard. Each has its own, so that a shard without a leader does not hold up the others."""
+
+    entries: deque[_Entry] = field(default_factory=deque)
+    sender: asyncio.Task[None] | None = None
+    sent: int = 0
+
+    @property
+    def is_late(self) -> bool:
+        return len(self.entries) > 0 and monotonic() - self.entries[0].added_at > 1
+
+
 class Acks:
     def __init__(
         self,
@@ -57,24 +70,24 @@ class Acks:
         self._on_sent = on_sent
         self._on_dead_letter = on_dead_letter
         self._request_bytes_max = _REQUEST_BYTES_MAX
-        self._entries: deque[_Entry] = deque()
-        self._sender: asyncio.Task[None] | None = None
-        self._sent = 0
+        self._backlogs: defaultdict[int, _Backlog] = defaultdict(_Backlog)
         self._has_sent = asyncio.Event()
 
     def __len__(self) -> int:
-        return len(self._entries)
+        return sum(len(backlog.entries) for backlog in self._backlogs.values())
 
     @property
     def is_lagging(self) -> bool:
         """More work would only add to what a crash repeats."""
-        entries = self._entries
-        return len(entries) > 1000 or (len(entries) > 0 and monotonic() - entries[0].added_at > 1)
+        count = len(self)
+        return count > 1000 or (count > 0 and all(backlog.is_late for backlog in self._backlogs.values()))
 
     def add(self, message: Message, ack: Ack, on_response: Callable[[bool], None]) -> None:
-        self._entries.append(_Entry(ack.encode(message), message, ack, on_response, monotonic()))
-        if self._sender is None:
-            self._sender = runtime().spawn(self._send_all())
+        entry = _Entry(ack.encode(message), message, ack, on_response, monotonic())
+        backlog = self._backlogs[entry.shard]
+        backlog.entries.append(entry)
+        if backlog.sender is None:
+            backlog.sender = runtime().spawn(self._send_all(backlog))
 
     def count_fitting(self, messages: Iterable[Message]) -> int:
         """How many of the messages one request can nack, at least one. A second request would find the lease ended."""
@@ -83,59 +96,49 @@ class Acks:
 
     async def flush(self) -> None:
         """Waits for the acks that have been added so far."""
-        target = self._sent + len(self._entries)
-        while self._sent < target:
+        targets = [(backlog, backlog.sent + len(backlog.entries)) for backlog in self._backlogs.values()]
+        while any(backlog.sent < target for backlog, target in targets):
             self._has_sent.clear()
             await self._has_sent.wait()
 
     async def flush_before(self, message: Message) -> None:
         """Waits for the acks of earlier messages in the partition, whose results a later ack would drop."""
         partition = message._wire["partitionId"]
-        await until(lambda: all(each.message._wire["partitionId"] != partition for each in self._entries), 30)
+        entries = self._backlogs[shard_of_id(partition)].entries
+        await until(lambda: all(each.message._wire["partitionId"] != partition for each in entries), 30)
 
     def close(self) -> None:
-        if self._sender is not None:
+        senders = [backlog.sender for backlog in self._backlogs.values() if backlog.sender is not None]
+        if senders:
             log.error("%d outcomes did not reach the broker, so that work will run again", len(self))
-            self._sender.cancel()
+        for sender in senders:
+            sender.cancel()
 
-    async def _send_all(self) -> None:
+    async def _send_all(self, backlog: _Backlog) -> None:
+        entries = backlog.entries
         try:
-            while self._entries:
+            while entries:
                 batch: list[_Entry] = []
                 size = 0
-                for entry in self._entries:
+                for entry in entries:
                     size += len(entry.text) + 1
                     if size > self._request_bytes_max and batch and not entry.ack.is_continuation:
                         break
                     batch.append(entry)
                 await self._before_send((entry.message, entry.ack) for entry in batch)
-                for entry, row in zip(batch, await self._send_to_leaders(batch), strict=True):
-                    self._entries.popleft()
+                for entry, row in zip(batch, await self._send(batch), strict=True):
+                    entries.popleft()
                     _report(entry.message, entry.ack, row)
                     entry.on_response(row["success"])
                     if row.get("dlq"):
                         self._on_dead_letter(entry.message)
-                self._sent += len(batch)
+                backlog.sent += len(batch)
                 self._has_sent.set()
                 self._on_sent()
-                if 0 < len(self._entries) < _BATCH_SMALL:
+                if 0 < len(entries) < _BATCH_SMALL:
                     await asyncio.sleep(_LINGER_SECONDS)
         finally:
-            self._sender = None
-
-    async def _send_to_leaders(self, batch: list[_Entry]) -> list[dict[str, Any]]:
-        """One request for each broker, which splits it among its shards. The acks of a partition stay together."""
-        if not self._transport.knows_leaders:
-            return await self._send(batch)
-        shards = [entry.shard for entry in batch]
-        leaders = {shard: self._transport.leader_of(shard) for shard in set(shards)}
-        parts: dict[object, list[_Entry]] = {}
-        for entry, shard in zip(batch, shards, strict=True):
-            parts.setdefault(leaders[shard], []).append(entry)
-        if len(parts) == 1:
-            return await self._send(batch)
-        rows = dict(zip(parts, map(iter, await asyncio.gather(*map(self._send, parts.values()))), strict=True))
-        return [next(rows[leaders[shard]]) for shard in shards]
+            backlog.sender = None
 
     async def _send(self, batch: list[_Entry]) -> list[dict[str, Any]]:
         rows: list[dict[str, Any]] = []

@@ -131,14 +131,6 @@ class Transport:
             if request.method != "GET":
                 self.revocations.note_request(str(request))
 
-    @property
-    def knows_leaders(self) -> bool:
-        return self._current is not None and self._current[1].addresses.has_hints
-
-    def leader_of(self, shard: int) -> Address | None:
-        """None while it is unknown."""
-        return self._current and self._current[1].addresses.leader_of(shard)
-
     def only_address(self) -> Address | None:
         """None if there are several."""
         urls = _urls_of(self._settings, os.environ.get(TEST_BROKER))
