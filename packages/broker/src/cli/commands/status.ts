@@ -163,6 +163,9 @@ export function memberConcerns({ clusterId, members, shards = [], placement }: C
     else if (!local && isAlert(detail)) problems.set(nodeId, `reports ${detail}`);
   }
   for (const { nodeId, mayLead } of members) if (!mayLead) problems.delete(nodeId);
+  const live = members.filter(({ reachable }) => reachable).map(({ nodeId }) => nodeId);
+  for (const [i, node] of live.entries())
+    if (live.indexOf(node) < i) problems.set(node, 'runs twice: give each broker its own --node');
   // The member may have been down for so long that it is not listed any more.
   for (const { shard, to } of placement?.moves ?? []) {
     for (const node of to) if (!problems.has(node)) problems.set(node, `has no complete copy of shard ${shard}`);

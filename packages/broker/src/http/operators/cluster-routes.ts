@@ -6,6 +6,7 @@ import * as v from 'valibot';
 import { clusterMembersJson, clusterStatusJson, type ShownCluster, tierJson } from '../../answers/mod.ts';
 import type { KnownNode, TierReport } from '../../engine/mod.ts';
 import { type Called, isRefused, orThrow } from '../../routing/called.ts';
+import { isUp } from '../../routing/replicas/census.ts';
 import type { ShardOwner } from '../../routing/shard-owner.ts';
 import { pause } from '../../routing/shard-time.ts';
 import { isOperator } from '../access/tenancy.ts';
@@ -79,7 +80,12 @@ const alone = 'this broker is standalone, not in a cluster';
 /** The node with a name; null: the request was refused. */
 function nodeNamed(exchange: Exchange, name: string): KnownNode | null {
   const nodes = exchange.services.cluster?.options.view.nodes() ?? [];
-  const found = nodes.find(({ node }) => node === name);
+  const named = nodes.filter(({ node }) => node === name);
+  if (named.filter(isUp).length > 1) {
+    exchange.fail('conflict', `several brokers have the name ${JSON.stringify(name)}: give each its own --node`);
+    return null;
+  }
+  const [found] = named;
   if (found === undefined)
     exchange.fail(
       'not_found',
