@@ -102,8 +102,12 @@ describe('the guides on clusters', { skip: withoutNats }, () => {
     await assertServes();
   });
 
+  it('rebalance three members, which moves nothing', async () => {
+    assert.equal((await runBlock(3)).match(/"moves":\[\]/g)?.length, 2);
+  });
+
   it('switch a machine off', async () => {
-    await runBlock(3);
+    await runBlock(4);
     assert.notEqual(await cluster.owner(cluster.brokers.slice(0, 2)), cluster.brokers[2]);
     await cluster.brokers[2]?.launch();
   });

@@ -54,6 +54,8 @@ test('what was appended is read back after a restart, in order, through many seg
 });
 
 test('gathered writes bring no zeros, apart from the room that a new log starts with', async () => {
+  // Neither this disk nor the log's timer keeps the process alive.
+  using _alive = setInterval(() => undefined, 1000);
   const disk = new SimulatedDisk();
   const log = await openLog(disk, { ...smallOptions, gatherMs: 1 });
   const lengthsFrom = (first: number): number[] =>
