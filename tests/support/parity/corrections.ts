@@ -57,6 +57,7 @@ export const spreadCorrections: readonly Correction[] = [
 
 export const corrections: readonly Correction[] = [
   { reason: 'The feed is new', request: /^POST \S*\/v1\/feed\b/ },
+  { reason: 'Rebalancing is new', request: /^POST \S*\/raft\/rebalance\b/ },
   {
     reason: 'Pushes and transactions return their position in the feed',
     request: /^POST \S*\/(push|transaction)/,
