@@ -15,7 +15,7 @@ import { type Example, exampleOf } from './tenant-requests.ts';
 
 /** Statuses of routes that refuse every request of a named tenant. */
 function refusedWith({ path }: Route): number | null {
-  if (/\/(quotas?|tenants|kv-timers|raft\/hand-over|members\/\*|system\/ephemeral)$/.test(path)) return 403;
+  if (/\/(quotas?|tenants|kv-timers|raft\/(hand-over|rebalance)|members\/\*|system\/ephemeral)$/.test(path)) return 403;
   return /\/edges\/(get|count)$/.test(path) ? 400 : null;
 }
 
