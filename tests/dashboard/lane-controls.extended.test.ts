@@ -113,6 +113,8 @@ describe('lane controls in the dashboard', { skip: withoutBrowser }, () => {
       await messages.getByText('cancelled').waitFor();
       assert.equal((await lane().status('t3')).state, 'cancelled');
 
+      // A poll can show the new state before the dialog has its response, and an open dialog would take the key.
+      await page.getByRole('dialog').waitFor({ state: 'hidden' });
       await page.keyboard.press('Escape');
       await page.getByRole('button', { name: 'Delete …' }).click();
       await page.getByText('3 messages, 1 dead letter').waitFor();
