@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { memberConcerns } from '../../src/cli/commands/status.ts';
+import { memberConcerns } from '../../../src/cli/commands/status.ts';
 
 it('reports two live members with one name', () => {
   const members = ['a', 'b', 'b'].map((nodeId) => ({ nodeId, reachable: true, error: null, mayLead: true }));
