@@ -13,7 +13,13 @@ import { type Disk, OwnerMoved, type SharedLogEnds } from '../platform/ports/mod
 import type { HousekeepingOptions, Store } from '../runtime/mod.ts';
 import type { KeptFolder } from '../storage/folder/kept-folder.ts';
 import type { Owner } from '../storage/folder/membership.ts';
-import { drawName, type Membership, readMembership, writeMembership } from '../storage/folder/membership.ts';
+import {
+  drawName,
+  type Membership,
+  readMembership,
+  unfinishedCopy,
+  writeMembership,
+} from '../storage/folder/membership.ts';
 import type { OpenedFolder } from '../storage/folder/open-folder.ts';
 import { StateDiverged } from '../storage/folder/replay.ts';
 import { Follower, LogHalted } from './follower.ts';
@@ -70,9 +76,6 @@ export interface MemberParts extends ClusterHost {
   /** The state contradicts itself, and the process must end. */
   fatal(error: Error): void;
 }
-
-/** While this folder exists in a data folder, a copy was broken off, and whatever else is there is of no use. */
-export const unfinishedCopy = 'unfinished';
 
 /** Frames that are read at a time in search of the leader's last heartbeat, which two seconds of entries may follow. */
 const pageFrames = 200;

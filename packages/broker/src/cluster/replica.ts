@@ -8,7 +8,7 @@
  * A replica begins as `held` if its directory has data. routing/replicas/keeper.ts decides everything else.
  */
 import { OwnerMoved, type ReadableDisk } from '../platform/ports/mod.ts';
-import { unfinishedCopy } from './member.ts';
+import { unfinishedCopy } from '../storage/folder/membership.ts';
 
 export interface ReplicaParts {
   readonly disk: Pick<ReadableDisk, 'list'>;

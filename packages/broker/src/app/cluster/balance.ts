@@ -1,8 +1,7 @@
 /** Spreads the shards of a cluster over its brokers: one that decides for two more than another hands one over to it, and looks again after ten seconds. */
 import type { ClusterNode, ClusterView, KnownNode } from '../../engine/mod.ts';
+import { isUp } from '../../routing/replicas/census.ts';
 
-/** A broker of which nothing was heard for so long gets nothing. */
-const silentMs = 3000;
 /** One that is further behind would need longer to take over. */
 export const behindEntriesMax = 1000;
 /** A broker that misses a hand-over gets no shard for a while, twice as long after each further miss: the first may be just a pause of its process. */
@@ -50,7 +49,7 @@ export function findMove(
   const runsAllShards = (url: string): boolean => {
     const held = views[0].nodes().find((node) => node.url === url)?.replicas?.held;
     const runs = (view: ClusterView): boolean =>
-      view.nodes().some((node) => node.url === url && node.heardMs <= silentMs && node.problem === '');
+      view.nodes().some((node) => node.url === url && isUp(node) && node.problem === '');
     return views.every((view, shard) => (shard > 0 && held?.includes(shard) === false) || runs(view));
   };
   // The first shard also has the default tenant: it goes last.

@@ -5,7 +5,6 @@
 
 import { rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { unfinishedCopy } from '../../cluster/member.ts';
 import { createHasher } from '../../codec/mod.ts';
 import type { KnownNode, NodeFacts } from '../../engine/mod.ts';
 import type { Peers } from '../../http/mod.ts';
@@ -13,7 +12,7 @@ import { PeerDisk } from '../../http/mod.ts';
 import { OwnerMoved, type ReadableDisk } from '../../platform/ports/mod.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
 import { type CopyFacts, copyFolder } from '../../storage/backup/folder-copy.ts';
-import { type Membership, readMembership, writeMembership } from '../../storage/folder/membership.ts';
+import { type Membership, readMembership, unfinishedCopy, writeMembership } from '../../storage/folder/membership.ts';
 import { segmentFolder } from '../../storage/segments/segment-format.ts';
 import { snapshotFolder } from '../../storage/snapshot-file.ts';
 

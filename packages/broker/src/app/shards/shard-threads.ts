@@ -9,7 +9,7 @@ import type { BrokerIdentity } from '../../core/mod.ts';
 import type { Siblings } from '../../engine/mod.ts';
 import type { BrokerConfig, LogLine } from '../../platform/config/mod.ts';
 import { shardsByThread, threadLimits } from '../../platform/config/mod.ts';
-import { shardLocation } from '../../storage/backup/shard-folders.ts';
+import { shardLocation, shardsText } from '../../storage/backup/shard-folders.ts';
 import type { ShardCommand, ShardNews, ShardOrder, ThreadOrder } from './shard-thread.ts';
 import { serveSiblings } from './sibling-port.ts';
 
@@ -134,7 +134,7 @@ function startWorker(threadsOrder: ThreadsOrder, identity: BrokerIdentity, shard
   const { answerMemory, config, instance, log, timesUs } = threadsOrder;
   const orders = shards.map((shard) => shard.order());
   const order: ThreadOrder = { config, identity, instance, answerMemory, timesUs, shards: orders };
-  const name = `${shards.length === 1 ? 'shard' : 'shards'} ${shards.map(({ shard }) => shard).join(', ')}`;
+  const name = shardsText(shards.map(({ shard }) => shard));
   const worker = startThread(new URL('./thread-main.js', import.meta.url), {
     resourceLimits: threadLimits(),
     name,

@@ -14,7 +14,7 @@ import { optionTable } from '../../platform/config/mod.ts';
 import { version } from '../../platform/config/version.ts';
 import type { Disk, ObjectStore } from '../../platform/ports/mod.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
-import { readMembership } from '../folder/membership.ts';
+import { readMembership, unfinishedCopy } from '../folder/membership.ts';
 import { LogDamage } from '../segments/log-damage.ts';
 import { segmentFolder } from '../segments/segment-format.ts';
 import { listSegments } from '../segments/segment-list.ts';
@@ -24,15 +24,7 @@ import { incompleteQueues, inventoriesOf, lackOfShards, newestCopies, type Shard
 import { type CopyFacts, type CopyWatcher, copyFolder, openEarlier } from './folder-copy.ts';
 import { forkHistory, markDisagreements } from './fork-history.ts';
 import { awaitSync } from './replica-sync.ts';
-import {
-  holdsShard,
-  listShards,
-  missingShards,
-  shardLocation,
-  shardsFolder,
-  shardsText,
-  unfinishedName,
-} from './shard-folders.ts';
+import { holdsShard, listShards, missingShards, shardLocation, shardsFolder, shardsText } from './shard-folders.ts';
 import { countHeads, withObjects } from './tiered-folder.ts';
 import { strangerAmong, verifyDataFolder } from './verify.ts';
 
@@ -281,7 +273,7 @@ export async function fillFolder<Result>(
   names: readonly string[] = contentNames,
 ): Promise<Result> {
   const target = new NodeDisk(location);
-  const copy = new NodeDisk(join(location, unfinishedName));
+  const copy = new NodeDisk(join(location, unfinishedCopy));
   const isNew = await requireEmpty(location);
   await target.makeFolder('');
   // When two processes fill the same folder, only one of them can create this one.
@@ -299,7 +291,7 @@ export async function fillFolder<Result>(
     await target.syncFolder('');
     return result;
   } catch (error) {
-    for (const name of [...moved, unfinishedName]) await rm(join(location, name), { recursive: true, force: true });
+    for (const name of [...moved, unfinishedCopy]) await rm(join(location, name), { recursive: true, force: true });
     // Fails when another process has put files there, which then stay.
     if (isNew) await rmdir(location).catch(() => undefined);
     throw error;
@@ -315,7 +307,7 @@ async function requireEmpty(location: string): Promise<boolean> {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return true;
     throw error;
   }
-  if (names.includes(unfinishedName)) {
+  if (names.includes(unfinishedCopy)) {
     const what = 'an interrupted or unfinished copy';
     throw new BackupError(
       `${location} holds ${what}: remove the directory if nothing is writing to it, or name another`,

@@ -6,13 +6,12 @@ import { join } from 'node:path';
 import type { Tenants } from '../../core/mod.ts';
 import type { ReadableDisk } from '../../platform/ports/mod.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
+import { unfinishedCopy } from '../folder/membership.ts';
 import { segmentBaseOf, segmentFolder } from '../segments/segment-format.ts';
 import { listSnapshots } from '../snapshot-file.ts';
 import { readShardRecords, type ShardRecords } from './stored-state.ts';
 
 export const shardsFolder = 'shards';
-/** A directory with this name in it is being filled or deleted. */
-export const unfinishedName = 'unfinished';
 
 /** Path of a shard's folder inside the data folder; '' = the data folder. */
 export function shardPath(shard: number): string {
@@ -37,7 +36,7 @@ export async function holdsLog(disk: Pick<ReadableDisk, 'list'>): Promise<boolea
 /** False for a directory that is absent or empty, or that its member is copying in or deleting. A damaged shard counts as held. */
 export async function holdsShard(folder: string, shard: number): Promise<boolean> {
   const disk = new NodeDisk(shardLocation(folder, shard));
-  if ((await disk.list('')).includes(unfinishedName)) return false;
+  if ((await disk.list('')).includes(unfinishedCopy)) return false;
   return (await holdsLog(disk)) || (await listSnapshots(disk)).length > 0;
 }
 
@@ -63,7 +62,7 @@ export async function missingShards(folder: string, records?: ShardRecords): Pro
   const missing = new Set(Array.from({ length: count }, (_, shard) => shard));
   // What is left of a copy or a deletion must not be opened as a shard.
   for (const shard of await listShardFolders(root)) {
-    if ((await root.list(shardPath(shard))).includes(unfinishedName)) missing.add(shard);
+    if ((await root.list(shardPath(shard))).includes(unfinishedCopy)) missing.add(shard);
   }
   return [...missing].filter((shard) => !held.includes(shard));
 }

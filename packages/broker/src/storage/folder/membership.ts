@@ -89,3 +89,6 @@ export function drawName(random: Random): string {
   random.fill(drawn);
   return Array.from(drawn, (byte) => byte.toString(16).padStart(2, '0')).join('');
 }
+
+/** A data directory that contains this name is being filled or deleted, and its other files are of no use. */
+export const unfinishedCopy = 'unfinished';

@@ -1,10 +1,14 @@
 /** Copies of data folders between simulated brokers, made while the other one goes on. */
 
-import { unfinishedCopy } from '../../../src/cluster/member.ts';
 import { createHasher } from '../../../src/codec/mod.ts';
 import type { Disk, ReadableDisk } from '../../../src/platform/ports/mod.ts';
 import { copyFolder } from '../../../src/storage/backup/folder-copy.ts';
-import { type Membership, readMembership, writeMembership } from '../../../src/storage/folder/membership.ts';
+import {
+  type Membership,
+  readMembership,
+  unfinishedCopy,
+  writeMembership,
+} from '../../../src/storage/folder/membership.ts';
 import { segmentFolder } from '../../../src/storage/segments/segment-format.ts';
 import { snapshotFolder } from '../../../src/storage/snapshot-file.ts';
 
