@@ -144,6 +144,7 @@ export {
   readingQueueOffset,
   refusal,
 } from './decisions/outcomes.ts';
+export { adoptPart, copyOfPart, isOtherQueue, type PartCopy } from './decisions/part-copies.ts';
 export {
   byHandler,
   decideEndedPauses,

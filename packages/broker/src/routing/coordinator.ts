@@ -3,7 +3,7 @@
  *
  *   fence    record `changing` in shard 0, then in the queue's other shards, which refuse lower epochs from then on
  *   change   create the parts, the home shard last; or delete the home shard's part
- *   settle   fence again, ask the home shard whether the queue exists, delete the other parts if not, record the result
+ *   settle   fence again, ask the home shard whether the queue exists, make the other parts agree or delete them, record the result
  *
  * Settling needs only the `changing` record, so any later coordinator can do it. Its fence stops every call of the change
  * that is still under way, which makes the home shard's response final.
@@ -12,6 +12,7 @@ import {
   firstShardField,
   missingPlacements,
   noQueue,
+  type PartCopy,
   type QueuePlacement,
   type Refusal,
   type TenantPlacements,
@@ -53,6 +54,10 @@ function widthOf({ queues }: TenantPlacements, name: string): number {
 
 function settled(queue: string, width: number, separator?: string): QueuePlacement {
   return { queue, width, state: width === 0 ? 'removed' : 'active', ...(separator && { separator }) };
+}
+
+function contextOf({ name, epoch }: TenantPlacements): Context {
+  return { tenant: name, epoch };
 }
 
 function refusalOf(error: unknown): Refusal {
@@ -202,7 +207,7 @@ export class Coordinator {
     const { router } = this.#host;
     const { name, home, epoch } = tenant;
     const { queue } = change;
-    const context = { tenant: name, epoch };
+    const context = contextOf(tenant);
     orThrow(await copyQuota(router, name, guestsOf(tenant, width)));
     // Consumers may have started before the queue was configured. Their groups must be everywhere once it is spread.
     const records = orThrow(await router.call(home, 'registrations', queue, context));
@@ -241,14 +246,19 @@ export class Coordinator {
   async #settle(found: TenantPlacements, only: string | null): Promise<TenantPlacements> {
     const { router } = this.#host;
     let current = found;
-    for (const placement of found.queues) {
-      const { queue, width, state } = placement;
-      if (state !== 'changing' || (only ?? queue) !== queue) continue;
+    for (const queue of only === null ? found.queues.map((each) => each.queue) : [only]) {
+      const placement = current.queues.find((each) => each.queue === queue);
+      if (placement?.state !== 'changing') continue;
+      const { width } = placement;
       current = await this.#place(current, placement);
       orThrow(await this.#fence(current, placement));
-      const context = { tenant: current.name, epoch: current.epoch };
-      const { shards, separator } = orThrow(await router.call(current.home, 'spreadOf', queue, context));
+      const { shards, separator, copy } = orThrow(
+        await router.call(current.home, 'spreadOf', queue, contextOf(current)),
+      );
+      for (const source of copy?.reading.from ?? []) current = await this.#settle(current, source.queue);
+      const context = contextOf(current);
       const kept = guestsOf(current, shards);
+      if (copy !== undefined) await this.#copyPart(copy, kept, context);
       // After a restore, shard 0 may have a part of an earlier queue with this name.
       const orphans = guestsOf({ home: current.home }, (current.firstShard ?? 0) + width).filter(
         (shard) => !kept.includes(shard),
@@ -262,6 +272,19 @@ export class Coordinator {
       current = await this.#place(current, settled(queue, shards, separator));
     }
     return current;
+  }
+
+  /** Changes nothing after a creation. After a restore or a repair, a shard may lack the part, or have an outdated one. */
+  async #copyPart(copy: PartCopy, shards: readonly number[], context: Context): Promise<void> {
+    const { router } = this.#host;
+    const queue = copy.record.name;
+    const adopt = async (shard: number): Promise<void> => {
+      if (!orThrow(await router.call(shard, 'adopt', { queue, records: [], copy }, context)).isOtherQueue) return;
+      orThrow(await router.call(shard, 'deleteQueue', queue, context));
+      await adopt(shard);
+    };
+    orThrow(await copyQuota(router, context.tenant, shards));
+    await Promise.all(shards.map(adopt));
   }
 
   async #copyRequests(from: number, to: number, context: Context): Promise<void> {

@@ -4,6 +4,7 @@ import {
   type AckOutcome,
   type AppliedRequest,
   type GroupStart,
+  type PartCopy,
   type PlacementInventory,
   type PortableGroup,
   type PushItems,
@@ -197,7 +198,12 @@ export const kernelCalls = {
     peer: {
       ...read<
         string,
-        { readonly shards: number; readonly separator?: string; readonly deletedFilters?: readonly string[] }
+        {
+          readonly shards: number;
+          readonly separator?: string;
+          readonly deletedFilters?: readonly string[];
+          readonly copy?: PartCopy;
+        }
       >('spreadOf'),
       withoutTenant: { shards: 0 },
     },
@@ -212,8 +218,9 @@ export const kernelCalls = {
         readonly queue: string;
         readonly records: readonly PortableGroup[];
         readonly deletedFilters?: readonly string[];
+        readonly copy?: PartCopy;
       },
-      object
+      { readonly isOtherQueue?: boolean }
     >('adopt'),
   },
   findStream: { peer: read<string | number, StreamCopy>('findStream') },

@@ -6,6 +6,7 @@ import type { PlacementRecord } from '../record-kinds.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import { firstShardField, noQueue, type Tenant } from '../state/tenants.ts';
 import type { Refusal } from './outcomes.ts';
+import { settingsOfPart } from './part-copies.ts';
 
 export type QueuePlacement = Pick<PlacementRecord, 'queue' | 'width' | 'state' | 'separator'>;
 
@@ -13,6 +14,10 @@ export type QueuePlacement = Pick<PlacementRecord, 'queue' | 'width' | 'state' |
 interface ShardRange {
   readonly firstShard: number;
   readonly width: number;
+}
+
+interface Part extends ShardRange {
+  readonly settings: ReadonlySet<string>;
 }
 
 function isInRange({ firstShard, width }: ShardRange, shard: number): boolean {
@@ -38,6 +43,8 @@ export interface PlacementInventory {
     readonly queue: string;
     readonly width: number;
     readonly firstShard?: number;
+    /** See `settingsOfPart`. */
+    readonly settings: readonly string[];
   }[];
 }
 
@@ -55,9 +62,17 @@ export function placementsOf({ name, number, shard, epoch, firstShard, placement
 export function inventoryOf({ tenants, spreadQueues }: BrokerState): PlacementInventory {
   return {
     tenants: tenants.all().flatMap((tenant) => (tenant.isClosing ? [] : placementsOf(tenant))),
-    parts: [...spreadQueues].flatMap(({ owner, name, spread, firstShard }) =>
-      owner.isClosing ? [] : { tenant: owner.name, queue: name, width: spread, ...firstShardField(firstShard) },
-    ),
+    parts: [...spreadQueues].flatMap((queue) => {
+      const { owner, name, spread: width, firstShard } = queue;
+      if (owner.isClosing) return [];
+      return {
+        tenant: owner.name,
+        queue: name,
+        width,
+        ...firstShardField(firstShard),
+        settings: settingsOfPart(queue),
+      };
+    }),
   };
 }
 
@@ -87,16 +102,17 @@ export function nextPlacement(
 export function missingPlacements(shards: readonly PlacementInventory[]): PlacementRecord[] {
   const epochs = new Map<string, number>();
   /** By tenant and queue: what the part in each shard says. */
-  const ranges = new Map<string, Map<string, ShardRange[]>>();
-  const partsOf = (tenant: string, queue: string): ShardRange[] => {
-    const queues = ranges.get(tenant) ?? new Map<string, ShardRange[]>();
-    const parts = queues.get(queue) ?? shards.map(() => ({ firstShard: 0, width: 0 }));
+  const ranges = new Map<string, Map<string, Part[]>>();
+  const partsOf = (tenant: string, queue: string): Part[] => {
+    const queues = ranges.get(tenant) ?? new Map<string, Part[]>();
+    const parts = queues.get(queue) ?? shards.map(() => ({ firstShard: 0, width: 0, settings: new Set<string>() }));
     ranges.set(tenant, queues.set(queue, parts));
     return parts;
   };
   for (const [shard, { tenants, parts }] of shards.entries()) {
     for (const { name, epoch } of tenants) epochs.set(name, Math.max(epoch, epochs.get(name) ?? 0));
-    for (const { tenant, queue, firstShard = 0, width } of parts) partsOf(tenant, queue)[shard] = { firstShard, width };
+    for (const { tenant, queue, firstShard = 0, width, settings } of parts)
+      partsOf(tenant, queue)[shard] = { firstShard, width, settings: new Set(settings) };
   }
   const records: PlacementRecord[] = [];
   for (const { name, number: tenant, home, queues, epoch: recorded, firstShard = 0 } of shards[0].tenants) {
@@ -111,9 +127,9 @@ export function missingPlacements(shards: readonly PlacementInventory[]): Placem
     for (const queue of new Set([...placed.keys(), ...names])) {
       const width = placed.get(queue) ?? 0;
       const parts = partsOf(name, queue);
-      const isAsPlaced = (part: ShardRange, shard: number): boolean =>
+      const isAsPlaced = (part: Part, shard: number): boolean =>
         shard === home || isInRange({ firstShard, width }, shard)
-          ? part.width === width && part.firstShard === firstShard
+          ? part.width === width && part.firstShard === firstShard && parts[home]?.settings.isSubsetOf(part.settings)
           : part.width === 0;
       if (parts.every(isAsPlaced)) continue;
       const end = Math.max(firstShard + width, ...parts.map((part) => part.firstShard + part.width));

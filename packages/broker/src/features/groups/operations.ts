@@ -2,7 +2,7 @@
 
 import { limits } from '@lanemq/protocol';
 import type { GroupFilter, PortableGroup } from '../../core/mod.ts';
-import { decideReplaceFilter, findQueue, portableGroups } from '../../core/mod.ts';
+import { adoptPart, decideReplaceFilter, findQueue, isOtherQueue, portableGroups } from '../../core/mod.ts';
 import type { SeekOutcome, SeekRequest } from '../../engine/mod.ts';
 import { missingIn, sum } from '../../routing/merge/combine.ts';
 import { type Input, kernelCalls, type Output } from '../../routing/operations.ts';
@@ -126,10 +126,17 @@ export const registrations: Operation<string, readonly PortableGroup[]> = {
     }, reply),
 };
 
-export const adopt: Operation<Input<'adopt'>, object> = {
+/** Gives a part of a spread queue what the home shard has: the groups `records`, or all of `copy`. */
+export const adopt: Operation<Input<'adopt'>, Output<'adopt'>> = {
   peer: kernelCalls.adopt.peer,
-  run: (session, { queue, records, deletedFilters = [] }, reply) =>
-    session.decide(() => decideAdoption(session, queue, records, deletedFilters), reply),
+  run: (session, { queue, records, deletedFilters = [], copy }, reply) =>
+    session.decide(() => {
+      if (copy === undefined) return decideAdoption(session, queue, records, deletedFilters);
+      if (isOtherQueue(session.context, copy)) return { isOtherQueue: true };
+      const refusal = adoptPart(session.context, copy);
+      session.backfills.start();
+      return refusal ?? {};
+    }, reply),
 };
 
 export { consumerPause } from './consumer-pause.ts';

@@ -1,6 +1,7 @@
 /** Configures, deletes, lists and measures queues. Where an output may be null, null = the queue does not exist. */
 
 import {
+  copyOfPart,
   decideConfigure,
   dependentsOf,
   findQueue,
@@ -13,7 +14,7 @@ import type { AskedShards } from '../../routing/merge/asked-shards.ts';
 import { existing, groupBy, sum } from '../../routing/merge/combine.ts';
 import type { Listed } from '../../routing/merge/listed.ts';
 import { gathering, replyInPieces } from '../../routing/merge/listed.ts';
-import { kernelCalls } from '../../routing/operations.ts';
+import { kernelCalls, type Output } from '../../routing/operations.ts';
 import { requireFeature } from '../../runtime/loop/feature-gate.ts';
 import { isRefusal } from '../../runtime/loop/operations.ts';
 import type { Session } from '../../runtime/loop/session.ts';
@@ -116,16 +117,15 @@ export const forceDelete: Operation<string, DeleteQueueOutcome> = {
 };
 
 /** The width of a queue; 0 = it is not spread, or does not exist. `separator`: of its accounts. */
-export const spreadOf: Operation<
-  string,
-  { readonly shards: number; readonly separator?: string; readonly deletedFilters?: readonly string[] }
-> = {
+export const spreadOf: Operation<string, Output<'spreadOf'>> = {
   peer: kernelCalls.spreadOf.peer,
   run: (session, queue, reply) =>
     session.decide(() => {
-      const { spread = 0, accountSeparator = '', deletedFilters = [] } = findQueue(session.context, queue) ?? {};
+      const found = findQueue(session.context, queue);
+      const { spread = 0, accountSeparator = '', deletedFilters = [] } = found ?? {};
       return {
         shards: spread,
+        ...(found && spread > 0 && { copy: copyOfPart(found) }),
         ...(accountSeparator && { separator: accountSeparator }),
         ...(deletedFilters.length > 0 && { deletedFilters }),
       };

@@ -1,0 +1,129 @@
+/**
+ * Makes a part of a spread queue agree with the one in its tenant's home shard. The shards of a backup or of a repaired directory end
+ * at different times, so one may lack a queue, or a change of its settings, that the home shard has.
+ */
+import { raiseFormat } from '../kinds/data-format.ts';
+import type { Conditions } from '../links/link-records.ts';
+import { decideReplaceFilter, ensureFilter, planRoute, type ReadingChange } from '../links/routes.ts';
+import type { QueueRecord, SubscriptionRecord } from '../record-kinds.ts';
+import type { Queue, Subscription } from '../state/queue.ts';
+import { accountRecord } from './accounts.ts';
+import { adoptGroups } from './configure.ts';
+import { type DecisionContext, findQueue } from './decision.ts';
+import type { Refusal } from './outcomes.ts';
+import { decidePauseGroup, decidePauseQueue, type PauseChange } from './pause.ts';
+
+/** What the parts of a spread queue have in common. The numbers in its records are those of the home shard. */
+export interface PartCopy {
+  readonly record: QueueRecord;
+  readonly reading: ReadingChange;
+  readonly groups: readonly { readonly record: SubscriptionRecord; readonly where: Conditions }[];
+}
+
+function isPaused({ pausedAtUs = 0 }: { readonly pausedAtUs?: number }): boolean {
+  return pausedAtUs > 0;
+}
+
+function pauseOf(record: QueueRecord | SubscriptionRecord): PauseChange {
+  return isPaused(record) ? (record.pauseTerms ?? { untilTimeUs: 0, by: '', reason: '' }) : null;
+}
+
+function readingOf({ route }: Queue): ReadingChange {
+  if (route === null) return { from: null };
+  const { from, where, partitionBy } = route.record;
+  return {
+    from: route.sources.map(({ queue }, i) => ({ queue: queue.name, where: from?.[i].where ?? null })),
+    where,
+    partitionBy,
+    start: from?.some(({ sinceUs }) => sinceUs === 0) ? 'all' : 'now',
+  };
+}
+
+function groupsOf(queue: Queue): Subscription[] {
+  return [queue, ...queue.filtered].flatMap(({ subscriptions }) => subscriptions.filter((each) => each.registered));
+}
+
+export function copyOfPart(queue: Queue): PartCopy {
+  const groups = groupsOf(queue).map((subscription) => {
+    // These describe the partitions of one shard.
+    const { positionDroppedUs, droppedNameHashes, ...record } = subscription.record();
+    return { record, where: subscription.queue === queue ? null : (subscription.queue.route?.record.where ?? null) };
+  });
+  return { record: queue.record(), reading: readingOf(queue), groups };
+}
+
+/** A text for the queue's settings, and one for each group. A part agrees with the home shard's if it has all texts of that one. */
+export function settingsOfPart(queue: Queue): string[] {
+  const { namespace, task, options, setOptions } = queue;
+  const { start, ...reading } = readingOf(queue);
+  return [
+    [namespace, task, setOptions.map((name) => [name, options[name]]), isPaused(queue), reading],
+    ...groupsOf(queue).map((each) => [each.group, each.queue.group && each.queue.where, isPaused(each)]),
+  ].map((each) => JSON.stringify(each));
+}
+
+/** True if the queue here places partitions in another way, so it is an earlier or later queue with the same name. */
+export function isOtherQueue(context: DecisionContext, { record }: PartCopy): boolean {
+  const queue = findQueue(context, record.name);
+  const { spread, accountSeparator = '' } = record.options;
+  if (queue === undefined) return false;
+  return (
+    queue.spread !== spread ||
+    queue.accountSeparator !== accountSeparator ||
+    queue.firstShard !== (record.firstShard ?? 0)
+  );
+}
+
+/**
+ * The queue serves nobody until this succeeds. So quotas do not apply, and only a refusal that passes by itself is returned.
+ * Any other leaves that setting as it is.
+ */
+function transient(refusal: Refusal | null): Refusal | null {
+  return refusal?.code === 'retry' || refusal?.code === 'memory_pressure' ? refusal : null;
+}
+
+/** Creates or updates this shard's part. The sources of a reading queue must be done first. Idempotent. */
+export function adoptPart(context: DecisionContext, { record, reading, groups }: PartCopy): Refusal | null {
+  const { name, options } = record;
+  const applyRoute = planRoute(context, { queue: name, options, reading }, findQueue(context, name), []);
+  if (typeof applyRoute !== 'function' && transient(applyRoute)) return applyRoute;
+  if (options.kind === 'history') raiseFormat(context);
+  const queue = adoptRecord(context, record);
+  if (typeof applyRoute === 'function') applyRoute(queue);
+  for (const group of groups) {
+    const refusal = transient(adoptGroup(context, queue, group));
+    if (refusal !== null) return refusal;
+  }
+  return null;
+}
+
+function adoptRecord(context: DecisionContext, { idsSinceUs, ...record }: QueueRecord): Queue {
+  const { state, journal, tenant, nowUs } = context;
+  const { name, namespace, task, options, setOptions } = record;
+  const existing = findQueue(context, name);
+  if (existing === undefined) {
+    journal.queue({ ...record, number: state.nextQueueNumber, tenant, createdAtUs: nowUs });
+    const queue = findQueue(context, name) as Queue;
+    if (queue.accountSeparator !== '') journal.account(accountRecord(queue, ''));
+    return queue;
+  }
+  const changed = { ...existing.record(), namespace, task, options, setOptions };
+  if (JSON.stringify(changed) !== JSON.stringify(existing.record()))
+    journal.queue({ ...changed, idsSinceUs: existing.indexedSinceUs(nowUs) });
+  if (isPaused(existing) !== isPaused(record)) decidePauseQueue(context, existing, pauseOf(record));
+  return existing;
+}
+
+function adoptGroup(context: DecisionContext, queue: Queue, { record, where }: PartCopy['groups'][0]): Refusal | null {
+  const { group, sinceUs } = record;
+  const filter = where && { queue: queue.name, group, where };
+  const known = queue.forGroup(group).subscription(group);
+  if (known?.registered) {
+    if (isPaused(known) !== isPaused(record)) decidePauseGroup(context, known, pauseOf(record));
+    return filter && decideReplaceFilter(context, filter);
+  }
+  const consumed = filter === null ? queue : ensureFilter(context, filter, sinceUs);
+  if ('ok' in consumed) return consumed;
+  adoptGroups(context, consumed, [record]);
+  return null;
+}
