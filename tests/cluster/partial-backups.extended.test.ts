@@ -13,10 +13,12 @@ import { lanemq } from '../support/cluster/lanemq-command.ts';
 import { withoutNats } from '../support/cluster/nats-servers.ts';
 import { names } from '../support/spread-tenant.ts';
 
-async function expect(code: number, pattern: RegExp, command: string): Promise<void> {
+/** Resolves with the pattern's first group. */
+async function expect(code: number, pattern: RegExp, command: string): Promise<string> {
   const result = await lanemq(command.split(' '));
   assert.match(result.output, pattern);
   assert.equal(result.code, code, result.output);
+  return pattern.exec(result.output)?.[1] ?? '';
 }
 
 async function spread({ client }: BrokerProcess, queue: string): Promise<void> {
@@ -66,7 +68,10 @@ test('a cluster is rebuilt from backups that each lack shards', { skip: withoutN
   await push(a, 'events', '1');
   await push(a, 'gone', '1');
   const old = join(folder, 'old');
-  await expect(0, /holds the log/, `backup --allow-partial --data ${c.dataFolder} --to ${old}`);
+  const firstRoundAt = new Date().toISOString();
+  const oldEnd = await expect(0, /complete up to (\S+Z)/, `backup --allow-partial --data ${c.dataFolder} --to ${old}`);
+  assert.ok(oldEnd >= firstRoundAt, `${oldEnd} is before the backup began`);
+  const secondRoundAt = new Date().toISOString();
   await push(a, 'events', '2');
   await spread(a, 'late');
   await push(a, 'late', '1');
@@ -82,7 +87,11 @@ test('a cluster is rebuilt from backups that each lack shards', { skip: withoutN
   for (const { dataFolder } of brokers) await rm(dataFolder, { recursive: true });
   await expect(1, /lacks shard 2/, `restore --from ${folder}/new --data ${a.dataFolder}`);
   const restore = `restore --from ${old} --from ${folder}/new --data`;
-  await expect(0, /"late" .* is missing in shard 2/, `${restore} ${a.dataFolder} --only-shards 0,1`);
+  const end = await expect(0, /complete up to (\S+Z)/, `${restore} ${a.dataFolder} --only-shards 0,1`);
+  assert.ok(
+    end < secondRoundAt,
+    `the older copy of shard 2 lacks what came after ${secondRoundAt}, but the end is ${end}`,
+  );
   await expect(0, /other machines: 0, 1/, `${restore} ${b.dataFolder} --only-shards 2`);
   await expect(1, /lacks shard 2: first/, `${create} ${a.dataFolder}`);
   for (let run = 0; run < 2; run++) await expect(0, /seeded shards: 2/, `${create} ${b.dataFolder}`);
@@ -94,7 +103,6 @@ test('a cluster is rebuilt from backups that each lack shards', { skip: withoutN
     await read(c, 'events'),
     pushed('1', '2').filter((text) => text.endsWith('1') || !inOld(text)),
   );
-  await spread(c, 'late');
   await push(c, 'late', '2');
   assert.deepEqual(
     await read(c, 'late'),

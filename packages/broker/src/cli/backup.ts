@@ -91,8 +91,9 @@ export async function watched(
   }
 }
 
-/** Names the last entry in the log of a copy. */
-function reach({ lastSequence, lastStampUs }: CopyFacts): string {
+/** Says where a copy ends. */
+function reach({ lastSequence, lastStampUs, completeAt }: CopyFacts): string {
+  if (completeAt !== undefined) return `the logs of its shards, complete up to ${completeAt}`;
   if (lastSequence === 0) return 'an empty log';
   return `the log up to entry ${lastSequence}, of ${new Date(lastStampUs / 1000).toISOString()}`;
 }

@@ -11,8 +11,10 @@ export interface BackupManifest {
   readonly format: 1;
   /** Release of the program that made the backup. */
   readonly version: string;
-  /** Start of the backup, ISO 8601. The backup contains everything that was answered before. */
+  /** Start of the backup, ISO 8601. */
   readonly beganAt: string;
+  /** Of a cluster member, which may lag: this shard has every change that was acknowledged up to this time, ISO 8601. */
+  readonly completeAt?: string;
   /** Sequence of the last entry of the log; 0 when the log is empty. */
   readonly lastSequence: number;
   readonly files: readonly BackupFile[];

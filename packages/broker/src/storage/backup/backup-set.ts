@@ -45,21 +45,17 @@ export async function inventoriesOf(copies: ReadonlyMap<number, ShardCopy>): Pro
   return inventories;
 }
 
-/** Describes each spread queue that its tenant's home shard has and another of its shards lacks. No broker creates the missing part by itself. */
-export function* incompleteQueues(inventories: ReadonlyMap<number, PlacementInventory>): Generator<string> {
-  const homes = new Map(inventories.get(0)?.tenants.map(({ name, home }) => [name, home]));
-  const keyOf = (shard: number, tenant: string, queue: string): string => JSON.stringify([shard, tenant, queue]);
-  const all = [...inventories].flatMap(([shard, { parts }]) => parts.map((part) => ({ ...part, shard })));
-  const present = new Set(all.map(({ shard, tenant, queue }) => keyOf(shard, tenant, queue)));
-  for (const { shard: home, tenant, queue, firstShard = 0, width } of all) {
-    if (homes.get(tenant) !== home) continue;
-    const lacking = [...inventories.keys()].filter(
-      (shard) => shard >= firstShard && shard < firstShard + width && !present.has(keyOf(shard, tenant, queue)),
-    );
-    if (lacking.length === 0) continue;
-    yield `the spread queue ${JSON.stringify(queue)} of tenant ${tenant} is missing in ${shardsText(lacking)}, because it was ` +
-      'created or deleted between the copies: configure it again with all its options, or delete it';
-  }
+/**
+ * The time up to which every acknowledged change is in the copies, ISO 8601.
+ * @param lastStampUs of the newest entry in any shard. A directory may have been out of use long before its backup began
+ */
+export function endOf(manifests: readonly BackupManifest[], lastStampUs: number): string {
+  const ends = manifests.flatMap(({ completeAt, beganAt }) => completeAt ?? [beganAt, timeText(lastStampUs)]);
+  return ends.sort()[0];
+}
+
+export function timeText(stampUs: number): string {
+  return new Date(stampUs / 1000).toISOString();
 }
 
 async function copyOf(backup: string, shard: number): Promise<ShardCopy> {

@@ -20,10 +20,10 @@ import { segmentFolder } from '../segments/segment-format.ts';
 import { listSegments } from '../segments/segment-list.ts';
 import { listSnapshotMetas, snapshotFolder } from '../snapshot-file.ts';
 import { BackupError, type BackupManifest, manifestName, missingFiles } from './backup-manifest.ts';
-import { incompleteQueues, inventoriesOf, lackOfShards, newestCopies, type ShardCopy } from './backup-set.ts';
+import { endOf, inventoriesOf, lackOfShards, newestCopies, type ShardCopy, timeText } from './backup-set.ts';
 import { type CopyFacts, type CopyWatcher, copyFolder, openEarlier } from './folder-copy.ts';
 import { forkHistory, markDisagreements } from './fork-history.ts';
-import { awaitSync } from './replica-sync.ts';
+import { awaitSync, lastSyncMs } from './replica-sync.ts';
 import { holdsShard, listShards, missingShards, shardLocation, shardsFolder, shardsText } from './shard-folders.ts';
 import { countHeads, withObjects } from './tiered-folder.ts';
 import { strangerAmong, verifyDataFolder } from './verify.ts';
@@ -74,6 +74,7 @@ export async function backUp(order: BackupOrder, watcher: CopyWatcher, ledgers: 
   }
   const hasher = await createHasher(0, 0);
   let heads = 0;
+  const manifests = new Map<number, BackupManifest>();
   const all = await fillFolder(target, async (copy) => {
     const isSameDisk = (await stat(source.location)).dev === (await stat(copy.location)).dev;
     const fullShare = isSameDisk ? optionTable.diskFullShare.default : 1;
@@ -86,6 +87,7 @@ export async function backUp(order: BackupOrder, watcher: CopyWatcher, ledgers: 
       // The first shard must know every tenant that the copies of the others have.
       if (order.allowsStale !== true)
         await awaitSync(from, shard, shard === 0 ? Date.now() : Date.parse(beganAt), watcher);
+      const syncedAtUs = 1000 * (await lastSyncMs(from));
       const copied = await copyFolder(from, into, hasher, { earlier, fullShare }, watcher);
       const { facts, files } = order.objects ? await withObjects(copied, into, order.objects, watcher) : copied;
       await requireWhole(into, hasher, facts.lastSequence);
@@ -104,15 +106,20 @@ export async function backUp(order: BackupOrder, watcher: CopyWatcher, ledgers: 
         ...(await tokensOf(from, watcher, ledgers)),
         ...(others.length > 0 && { shards: others }),
         ...lack,
+        ...(membership !== null && { completeAt: timeText(Math.max(syncedAtUs, facts.lastStampUs)) }),
         ...(isReplica && { history: membership.history }),
       };
       await writeFile(join(into.location, manifestName), `${JSON.stringify(manifest)}\n`, { flush: true, mode: 0o600 });
+      manifests.set(shard, manifest);
       return { ...facts, ...lack };
     };
     return copyShards(copy, shards, async (shard, into) => {
       const [result] = await Promise.allSettled([backUpShard(shard, into)]);
       // The member has begun to delete or replace the shard, so even a copy without errors may lack files.
-      if (shard > 0 && !(await holdsShard(source.location, shard))) return null;
+      if (shard > 0 && !(await holdsShard(source.location, shard))) {
+        manifests.delete(shard);
+        return null;
+      }
       if (result.status === 'rejected') throw result.reason;
       heads += await countHeads(into);
       return result.value;
@@ -122,7 +129,11 @@ export async function backUp(order: BackupOrder, watcher: CopyWatcher, ledgers: 
     watcher.warn(
       `the backup needs ${heads} objects in the bucket, so it is valid for --tier-keep-ms; --full includes them`,
     );
-  return all;
+  return withEnd(all, [...manifests.values()]);
+}
+
+function withEnd(facts: CopyFacts, manifests: readonly BackupManifest[]): CopyFacts {
+  return manifests.length > 1 ? { ...facts, completeAt: endOf(manifests, facts.lastStampUs) } : facts;
 }
 
 async function tokensOf(
@@ -142,7 +153,7 @@ async function tokensOf(
 
 /**
  * Copies shards, the first one last: it knows the tenants of all, also those that began while the others were copied. Resolves with the facts of all
- * copies together, and the end of the log that was copied last.
+ * copies together: the newest entry's time, and the last sequence of the log that was copied last.
  *
  * @param copyShard resolves with null to leave a further shard out
  */
@@ -163,9 +174,10 @@ async function copyShards(
       continue;
     }
     for (const folder of [...dataFolders, '']) await into.syncFolder(folder);
-    const { files, bytes, sharedBytes } = all;
+    const { lastStampUs, files, bytes, sharedBytes } = all;
     all = {
       ...facts,
+      lastStampUs: Math.max(lastStampUs, facts.lastStampUs),
       files: files + facts.files,
       bytes: bytes + facts.bytes,
       sharedBytes: sharedBytes + facts.sharedBytes,
@@ -194,15 +206,14 @@ export async function restoreBackup(
   const leftOut = [...copies.keys()].filter((shard) => !onlyShards.includes(shard));
   const copyOf = (shard: number): ShardCopy => copies.get(shard) as ShardCopy;
   for (const shard of shards) await requireFiles(copyOf(shard), watcher);
-  const [beganAt] = [...copies.values()].map(({ manifest }) => manifest.beganAt).sort();
-  if (backups.length > 1) watcher.warn(`the shards end at different times: changes after ${beganAt} may be missing`);
+  const manifests = [...copies.values()].map(({ manifest }) => manifest);
   const { manifest } = copyOf(0);
   const hasTokens = shards.includes(0) && manifest.tokens !== undefined;
   // Before the copy, so that an operator who disagrees with a warning loses no time.
   const tokens = hasTokens ? await ledgers.toRestore(manifest, options, (text) => watcher.warn(text)) : null;
   const hasher = await createHasher(0, 0);
   return fillFolder(resolve(dataFolder), async (copy) => {
-    const facts = await copyShards(copy, shards, async (shard, into) => {
+    const copied = await copyShards(copy, shards, async (shard, into) => {
       const whole = new NodeDisk(copyOf(shard).location);
       return (await copyFolder(whole, into, hasher, { earlier: null, fullShare: 1 }, watcher)).facts;
     });
@@ -216,12 +227,9 @@ export async function restoreBackup(
     // The manifests of earlier releases do not say what they lack.
     const missing = found.missingShards?.filter((shard) => !copies.has(shard)) ?? [];
     if (missing.length > 0) throw lackOfShards(backups, missing);
-    if (shards.includes(0) && copies.size > 1) {
-      const inventories = await inventoriesOf(copies);
-      for (const text of incompleteQueues(inventories)) watcher.warn(text);
-      // No later step sees all shards, as `serve` and `cluster create` do in a complete directory.
-      if (leftOut.length > 0) await markDisagreements(copy, inventories);
-    }
+    // No later step sees all shards, as `serve` and `cluster create` do in a complete directory.
+    if (shards.includes(0) && leftOut.length > 0) await markDisagreements(copy, await inventoriesOf(copies));
+    const facts = withEnd(copied, manifests);
     let heads = 0;
     for (const disk of shards.map((shard) => new NodeDisk(shardLocation(copy.location, shard)))) {
       await forkHistory(disk, takesOver);
@@ -229,7 +237,7 @@ export async function restoreBackup(
     }
     if (takesOver) {
       watcher.warn(
-        `objects that the original uploaded after ${beganAt} are unknown to it: delete them with \`lanemq orphans\``,
+        `objects that the original uploaded after the backup are unknown to it: delete them with \`lanemq orphans\``,
       );
     }
     if (tokens !== null) await ledgers.restore(copy.location, tokens);

@@ -37,6 +37,8 @@ export interface CopyFacts {
   readonly bytes: number;
   /** Part of `bytes` in files that the copy shares with an earlier backup. */
   readonly sharedBytes: number;
+  /** With several shards, which end at different times: all changes that were acknowledged up to this one are there. */
+  readonly completeAt?: string;
   /** Of a restore: the objects in a bucket that the directory needs. Missing = none. */
   readonly objects?: number;
   /** Shards that exist, and are not in the copy. Missing = none. */

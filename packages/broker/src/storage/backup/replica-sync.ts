@@ -94,6 +94,12 @@ export async function awaitSync(disk: NodeDisk, shard: number, sinceMs: number, 
     );
 }
 
+/** The time before which a member's directory has every acknowledged write; 0 = unknown, as when it is stopped. */
+export async function lastSyncMs(disk: Disk): Promise<number> {
+  const { syncedAtMs = 0 } = (await readSync(disk)) ?? {};
+  return syncedAtMs > Date.now() ? 0 : syncedAtMs;
+}
+
 async function readSync({ location }: Disk): Promise<ReplicaSync | null> {
   try {
     return JSON.parse(await readFile(join(location, replicaFile), 'utf8')) as ReplicaSync;
