@@ -129,6 +129,7 @@ export class ClusterSide implements ClusterView {
   readonly #nodes = new ClusterNodes();
   readonly #shards: number;
   readonly #leaseMs: number;
+  readonly #hasBucket: boolean;
   readonly #listeners = new Set<() => void>();
   /** Tenants by name, as they were when somebody asked for them last. */
   readonly #tenants = new Map<string, Caller>();
@@ -168,6 +169,7 @@ export class ClusterSide implements ClusterView {
     this.name = config.clusterName;
     this.#shards = config.shards;
     this.#leaseMs = config.clusterLeaseMs;
+    this.#hasBucket = config.tierUrl !== '';
     this.#parts = parts;
     this.peers = openPeers(config, parts.log);
     this.folder = new FolderLender(parts.disk);
@@ -300,7 +302,17 @@ export class ClusterSide implements ClusterView {
     };
     progress(`copying the data of ${url}`);
     const { signal } = this.#leaving;
-    const order = { disk, shard, member, peers: this.peers, self: this.facts(), signal, log, progress };
+    const order = {
+      disk,
+      shard,
+      member,
+      peers: this.peers,
+      self: this.facts(),
+      hasBucket: this.#hasBucket,
+      signal,
+      log,
+      progress,
+    };
     this.#reportCopy = () => {
       // A full stream would stop all writes.
       if ((this.#logBytes ?? 0) > (shared.bytesMax ?? Number.POSITIVE_INFINITY) / 2) return;

@@ -12,6 +12,7 @@ import { PeerDisk } from '../../http/mod.ts';
 import { OwnerMoved, type ReadableDisk } from '../../platform/ports/mod.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
 import { type CopyFacts, copyFolder } from '../../storage/backup/folder-copy.ts';
+import { countHeads } from '../../storage/backup/tiered-folder.ts';
 import { type Membership, readMembership, unfinishedCopy, writeMembership } from '../../storage/folder/membership.ts';
 import { segmentFolder } from '../../storage/segments/segment-format.ts';
 import { snapshotFolder } from '../../storage/snapshot-file.ts';
@@ -32,6 +33,7 @@ export interface CopyOrder {
   readonly member: string;
   readonly peers: Peers;
   readonly self: NodeFacts;
+  readonly hasBucket: boolean;
   /** Fires when this broker stops, or gives the shard up. */
   readonly signal: AbortSignal;
   log(level: 'info' | 'warn', text: string): void;
@@ -106,6 +108,12 @@ async function withPeer<Result>(
 /** Replaces the content of a data folder, which must be locked. Rejects with errors of either disk; the next call begins anew. */
 async function copyPeerFolder(peer: ReadableDisk, order: CopyOrder): Promise<Membership> {
   const { disk, member, log } = order;
+  // Such a copy could not be opened. While tiering is turned off, other members may already have recalled their messages.
+  if (!order.hasBucket && (await countHeads(peer)) > 0) {
+    throw new Error(
+      'its older messages are in a bucket: give this member that --tier-url, or run lanemq recall on the other',
+    );
+  }
   const { location } = disk;
   const copy = new NodeDisk(join(location, unfinishedCopy));
   await rm(copy.location, { recursive: true, force: true });

@@ -1,7 +1,7 @@
 /** Offline work on the objects of a data directory or a backup: checks them, and downloads them. */
 import { createHasher } from '../../codec/mod.ts';
 import { sizeText } from '../../platform/config/mod.ts';
-import type { Disk, ObjectStore } from '../../platform/ports/mod.ts';
+import type { Disk, ObjectStore, ReadableDisk } from '../../platform/ports/mod.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
 import type { DamageReport } from '../offline.ts';
 import type { FrameCodec } from '../packs/frames.ts';
@@ -21,12 +21,12 @@ async function openCodec(): Promise<FrameCodec> {
 }
 
 /** Without those whose header is damaged. */
-async function listHeads(disk: Disk, { checksum }: FrameCodec): Promise<PackFacts[]> {
+async function listHeads(disk: ReadableDisk, { checksum }: FrameCodec): Promise<PackFacts[]> {
   const files = await listSegments(disk, checksum, () => undefined);
   return files.flatMap(({ pack }) => (pack?.runIndex === undefined ? [] : pack));
 }
 
-export async function countHeads(disk: Disk): Promise<number> {
+export async function countHeads(disk: ReadableDisk): Promise<number> {
   return (await listHeads(disk, await openCodec())).length;
 }
 

@@ -1,5 +1,5 @@
 /** Lists the segments of a data folder, and checks that they follow each other. Never writes. */
-import type { Disk, DiskFile, LogAddress } from '../../platform/ports/mod.ts';
+import type { Disk, LogAddress, ReadableDisk, ReadableFile } from '../../platform/ports/mod.ts';
 import type { Checksum } from './log-checksum.ts';
 import { LogDamage } from './log-damage.ts';
 import { type PackFacts, type PackName, packHeader, packNameOf, packPath, readPackHeader } from './pack-format.ts';
@@ -65,7 +65,7 @@ export function segmentsAmong(names: readonly string[]): { segments: NamedSegmen
  * `onDamage` is called with each problem, and may throw to stop; a segment with a bad header is left out.
  */
 export async function listSegments(
-  disk: Disk,
+  disk: ReadableDisk,
   checksum: Checksum,
   onDamage: (damage: LogDamage) => void,
 ): Promise<SegmentFile[]> {
@@ -111,7 +111,7 @@ export async function listSegmentAndNext(
 const attemptsMax = 100;
 
 async function readHeaders(
-  disk: Disk,
+  disk: ReadableDisk,
   checksum: Checksum,
   choose: (segments: readonly NamedSegment[]) => readonly NamedSegment[],
 ): Promise<(SegmentFile | LogDamage)[]> {
@@ -132,11 +132,11 @@ async function readHeaders(
 
 /** Undefined when the file was removed. */
 async function readHeader(
-  disk: Disk,
+  disk: ReadableDisk,
   checksum: Checksum,
   { base, path, pack }: NamedSegment,
 ): Promise<SegmentFile | LogDamage | undefined> {
-  let file: DiskFile;
+  let file: ReadableFile;
   try {
     file = await disk.open(path, 'read');
   } catch (error) {
