@@ -37,5 +37,7 @@ def test_a_reader_resumes_from_its_cursor_and_passes_each_write(tmp_path, own, s
     assert asyncio.run(filtered()) == [2]
     with pytest.raises(LaneError, match="restored or replaced"):
         data(client.feed("missing", start="0.1.7.0"))
+    with pytest.raises(TypeError, match="start must be the cursor of a page"):
+        client.feed(start=committed)
     with pytest.raises(ValueError, match="queues is empty"):
         client.feed([])

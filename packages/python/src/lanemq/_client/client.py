@@ -16,7 +16,7 @@ from urllib.parse import urlencode
 
 from .._base.drivers import blocking
 from .._base.durations import Duration, seconds
-from .._base.errors import LaneError, Pushed
+from .._base.errors import LaneError, Position, Pushed
 from .._base.runtime import log
 from .._transport.credentials import TLS, TokenSource
 from .._transport.strict import STRICT_HEADERS
@@ -323,6 +323,8 @@ class Client:
         If retention has removed unread messages, it raises LaneError, or calls `on_missed` with their queues and goes
         on. If a restore has replaced the log of the cursor, the error has the code `feed_gone`.
         """
+        if isinstance(start, Position):
+            raise TypeError('start must be the cursor of a page, or "now". To wait for a position, use has_passed')
         selection: dict[str, Any] = {"where": where, "maxRecords": max_records}
         for field, given in (("queues", queues), ("partitions", partitions)):
             if given is not None:
