@@ -25,6 +25,14 @@ const pagesOf = (options) => Array.fromAsync(client.feed({ follow: false, ...opt
 const entriesOf = async (options) => (await pagesOf(options)).flatMap(({ entries }) => entries);
 const payloadsOf = async (options) => (await entriesOf(options)).map(({ payload }) => payload);
 
+it("groups a transaction's messages by partition, oldest partition first", async () => {
+  const queue = client.queue(freshName('wallets'));
+  const [older, newer] = [queue.partition('b'), queue.partition('a')];
+  await older.push(0);
+  await client.transaction().push(newer, 1).push(older, 2).push(newer, 3).commit();
+  assert.deepEqual(await payloadsOf({ queues: [queue.name] }), [0, 2, 1, 3]);
+});
+
 it('has the pushes of several queues in the order of their commits, and never splits a transaction', async () => {
   const name = freshName('bank');
   const [wallets, audit] = [client.queue(`${name}.wallets`), client.queue(`${name}.audit`)];

@@ -61,7 +61,10 @@ export interface FeedEntry<T = unknown> extends FetchedRecord<T>, FeedPosition {
 
 /** The response to a read of the feed. */
 export interface FeedResponse<T = unknown> {
-  /** In the order of their positions within each shard. A page never ends inside a position. */
+  /**
+   * In the order of their positions within each shard. A page never ends inside a position. The messages of one position are
+   * grouped by partition, oldest partition first.
+   */
   readonly entries: readonly FeedEntry<T>[];
   /** The next `from`. It is opaque, and advances even if no message matched. */
   readonly cursor: string;

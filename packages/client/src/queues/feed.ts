@@ -33,7 +33,10 @@ export interface FeedOptions extends Omit<FeedSelection, 'since'> {
 
 /** Whole transactions of the feed. A page may be empty, and then only moves the cursor. */
 export interface FeedPage<T = unknown> {
-  /** In the order of their commits within each shard. */
+  /**
+   * In the order of their commits within each shard. A transaction's messages are grouped by partition, oldest partition first,
+   * and not in the order of its pushes.
+   */
   readonly entries: readonly FeedEntry<T>[];
   /** Store it with the effects of the entries, and pass it as `from` to go on after them. */
   readonly cursor: string;

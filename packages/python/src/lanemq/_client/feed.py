@@ -31,6 +31,7 @@ class FeedPage:
     """Whole transactions. A page may be empty, and then only moves the cursor."""
 
     entries: list[FeedEntry]
+    """A transaction's messages are grouped by partition, oldest partition first, and not in the order of its pushes."""
     cursor: str
     """Store it with the effects of the entries, and pass it as `start` to go on after them."""
     caught_up: bool
