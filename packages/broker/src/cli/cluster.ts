@@ -162,8 +162,9 @@ const showMembers = callCommand({
       URL: (row) => row.httpAddr,
       PROBLEM: (row) => row.error ?? '',
     });
-    if (printer.isForPeople) for (const line of placementLines(cluster)) printer.say(line);
-    const isHealthy = all.every((each) => each.leaderId !== null) && memberConcerns(cluster).length === 0;
+    const concerns = memberConcerns(cluster).map(({ concern }) => concern);
+    if (printer.isForPeople) for (const line of [...placementLines(cluster), ...concerns]) printer.say(line);
+    const isHealthy = all.every((each) => each.leaderId !== null) && concerns.length === 0;
     return isHealthy ? exitCode.done : exitCode.failed;
   },
 });

@@ -155,7 +155,10 @@ function ofTenant(row: TenantRow): Concern[] {
 /** One alert per member, however many shards report it. A removed member is expected to stop. */
 export function memberConcerns({ clusterId, members, shards = [], placement }: ClusterMembers): Concern[] {
   if (clusterId === null) return [];
-  const rows = [...members, ...shards.flatMap((shard) => shard.members)];
+  // A silent member is no concern while another with its name is up: a duplicate that was stopped stays listed for an hour.
+  const rows = [members, ...shards.map((shard) => shard.members)].flatMap((list) =>
+    list.filter((row) => row.reachable || !list.some(({ nodeId, reachable }) => reachable && nodeId === row.nodeId)),
+  );
   const problems = new Map<string, string>();
   for (const { nodeId, reachable, error, local, detail = '' } of rows) {
     if (!reachable) problems.set(nodeId, 'is unreachable');

@@ -64,8 +64,14 @@ export class ReplicaPlacer {
     if (record === null) return notReady;
     const { version } = record;
     const isPlaced = record.members.length > 0;
-    if (!isPlaced && namesOf(nodes.filter(isUp)).length <= replicasPerShard) return { version, moves: [] };
-    if (!nodes.every(({ features }) => features?.includes('format-18')))
+    const isUpgraded = nodes.every(({ features }) => features?.includes('format-18'));
+    if (!isPlaced && namesOf(nodes.filter(isUp)).length <= replicasPerShard) {
+      // Three members need no record, but only a record shows that one of them is still copying.
+      const isFull = candidatesAmong(nodes).length === replicasPerShard && without === undefined && isUpgraded;
+      if (!isFull || movesTo(plan([], candidatesAmong(nodes), nodes), nodes).length === 0)
+        return { version, moves: [] };
+    }
+    if (!isUpgraded)
       return without === undefined || record.members.flat().includes(without)
         ? conflict('every broker of the cluster must be upgraded first')
         : { version, moves: [] };

@@ -92,6 +92,12 @@ describe('the leader of shard 0', () => {
     assert.deepEqual(await placedAfterTick([], [...full(['a', 'b', 'd']), ...full(['c'], { heardMs: 9000 })]), []);
   });
 
+  it('lists the copies of such a successor when it is told to rebalance', async () => {
+    const nodes = [...full(['a', 'b']), ...full(['c'], { heardMs: 9000 }), node('d', [1])];
+    assert.deepEqual((await leader([], nodes).placer.rebalance(false)).moves, [{ shard: 2, to: ['d'], from: [] }]);
+    assert.deepEqual(await leader([], full(abc)).placer.rebalance(false), { version: 1, moves: [] });
+  });
+
   it('does not name a removed member in the first record', async () => {
     const nodes = [...full(abc), ...full(['dead'], { heardMs: 9000, mayDecide: false }), node('d', [])];
     assert.deepEqual(await placedAfterTick([], nodes), [[], abc, abc]);
