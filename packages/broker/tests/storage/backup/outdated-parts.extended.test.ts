@@ -1,0 +1,92 @@
+/** Restores in which a part of a spread queue has something that the home shard's part has not. */
+import assert from 'node:assert/strict';
+import { cp, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { folderOf, guest, home, lanemq, type Site, serve } from './spread-site.ts';
+
+type Step = (site: Site) => Promise<unknown>;
+
+/** The shard `older` was copied between `first` and `second`, and the others after both. */
+async function restored(t: TestContext, older: number, first: Step, second: Step, check: Step): Promise<void> {
+  const folder = await folderOf(t);
+  const [data, early, late, target] = ['data', 'early', 'late', 'target'].map((name) => join(folder, name));
+  await serve(data, first);
+  await lanemq('backup', '--data', data, '--to', early);
+  await serve(data, second);
+  await lanemq('backup', '--data', data, '--to', late);
+  await rm(join(late, `shards/${older}`), { recursive: true });
+  await cp(join(early, `shards/${older}`), join(late, `shards/${older}`), { recursive: true });
+  await lanemq('restore', '--from', late, '--data', target);
+  await serve(target, check);
+}
+
+const everywhere = (...ns: number[]) => [ns, ns, ns];
+const odd = { where: 'data.n = 1' };
+const drain = (site: Site, queue: string, query = {}) =>
+  site.drain(`pop/queue/${queue}`, { consumerGroup: 'g', subscriptionMode: 'all', ...query });
+const pushBoth = (site: Site, queue: string) => site.push(queue, 1).then(() => site.push(queue, 2));
+
+test('a shard that was copied early', async (t) => {
+  const first: Step = async (site) => {
+    for (const queue of ['widened', 'narrowed', 'old', 'new', 'converted']) await site.spread(queue);
+    await drain(site, 'widened', odd);
+    await drain(site, 'narrowed');
+    await site.push('old', 1);
+    await site.push('new', 2);
+    await site.push('converted', 1);
+  };
+  const second: Step = async (site) => {
+    await site.call('DELETE', 'consumer-groups/g');
+    await site.call('POST', 'consumer-groups/g/queues/widened/seek', { toBeginning: true });
+    await drain(site, 'narrowed', odd);
+    await site.spread('reader', { from: ['old'], start: 'all' });
+    await site.spread('reader', { from: ['old', 'new'] });
+    await site.call('DELETE', 'resources/queues/converted');
+    await site.spread('converted', { from: ['new'] });
+  };
+  await restored(t, guest, first, second, async (site) => {
+    await t.test('drops the filter of a group that was created again without one', async () => {
+      await pushBoth(site, 'widened');
+      assert.deepEqual(await drain(site, 'widened'), everywhere(1, 2));
+    });
+    await t.test('gets the filter of a group that was created again with one', async () => {
+      await pushBoth(site, 'narrowed');
+      assert.deepEqual(await drain(site, 'narrowed'), everywhere(1));
+    });
+    await t.test('backfills only the sources that began with all messages', async () => {
+      assert.deepEqual(await drain(site, 'reader'), everywhere(1));
+    });
+    await t.test('gets the sources of a queue that was created again as a reading queue', async () => {
+      await site.push('new', 3);
+      const found = await drain(site, 'converted');
+      assert.deepEqual(
+        found.map((ns) => ns.filter((n) => n === 3)),
+        everywhere(3),
+      );
+    });
+  });
+});
+
+test('a home shard that was copied early', async (t) => {
+  const first: Step = async (site) => {
+    for (const queue of ['filtered', 'paused']) await site.spread(queue);
+  };
+  const second: Step = async (site) => {
+    await drain(site, 'filtered', odd);
+    await drain(site, 'paused');
+    await site.call('POST', 'consumer-groups/g/queues/paused/pause', {});
+  };
+  await restored(t, home, first, second, async (site) => {
+    await t.test('leaves no filter in some shards only', async () => {
+      await pushBoth(site, 'filtered');
+      const found = await drain(site, 'filtered');
+      assert.deepEqual(found, everywhere(...found[home]));
+    });
+    await t.test('leaves no pause in some shards only', async () => {
+      await pushBoth(site, 'paused');
+      const found = await drain(site, 'paused');
+      assert.deepEqual(found, everywhere(...found[home]));
+    });
+  });
+});
