@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict, deque
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Collection, Iterable
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from itertools import accumulate, chain
 from typing import Any, NamedTuple
@@ -22,6 +23,7 @@ from .message import RESULT_ERROR, Ack, Message
 _REQUEST_BYTES_MAX = 900_000
 # A broker extends its leases after an outage, so an ack can succeed long after the lease should have ended.
 _RETRY_SECONDS = 600
+_LATE_SECONDS = 1
 # A request costs as much CPU as several empty jobs, so acks that come in a stream wait a moment for more.
 _BATCH_SMALL = 32
 _LINGER_SECONDS = 0.002
@@ -42,7 +44,7 @@ class _Entry(NamedTuple):
         return shard_of_id(self.message._wire["partitionId"])
 
 
-@dataclass
+@dataclass(eq=False)
 class _Backlog:
     """The acks for one shard. Each has its own, so that a shard without a leader does not hold up the others."""
 
@@ -52,7 +54,7 @@ class _Backlog:
 
     @property
     def is_late(self) -> bool:
-        return len(self.entries) > 0 and monotonic() - self.entries[0].added_at > 1
+        return len(self.entries) > 0 and monotonic() - self.entries[0].added_at > _LATE_SECONDS
 
 
 class Acks:
@@ -79,8 +81,14 @@ class Acks:
     @property
     def is_lagging(self) -> bool:
         """More work would only add to what a crash repeats."""
-        count = len(self)
-        return count > 1000 or (count > 0 and all(backlog.is_late for backlog in self._backlogs.values()))
+        awaited = self._awaited()
+        return sum(len(backlog.entries) for backlog in awaited) > 1000 or any(backlog.is_late for backlog in awaited)
+
+    def _awaited(self) -> Collection[_Backlog]:
+        """A shard whose acks are late probably has no leader. It is left out if other shards may have work."""
+        if len(self._backlogs) > 1 or self._transport.shards.has_spread_queue:
+            return [backlog for backlog in self._backlogs.values() if not backlog.is_late]
+        return self._backlogs.values()
 
     def add(self, message: Message, ack: Ack, on_response: Callable[[bool], None]) -> None:
         entry = _Entry(ack.encode(message), message, ack, on_response, monotonic())
@@ -95,11 +103,13 @@ class Acks:
         return max(1, sum(size <= self._request_bytes_max for size in sizes))
 
     async def flush(self) -> None:
-        """Waits for the acks that have been added so far."""
-        targets = [(backlog, backlog.sent + len(backlog.entries)) for backlog in self._backlogs.values()]
-        while any(backlog.sent < target for backlog, target in targets):
+        """Waits for the acks that have been added so far, apart from those that `_awaited` leaves out."""
+        targets = {backlog: backlog.sent + len(backlog.entries) for backlog in self._backlogs.values()}
+        while any(backlog.sent < targets.get(backlog, 0) for backlog in self._awaited()):
             self._has_sent.clear()
-            await self._has_sent.wait()
+            with suppress(TimeoutError):
+                async with asyncio.timeout(_LATE_SECONDS):
+                    await self._has_sent.wait()
 
     async def flush_before(self, message: Message) -> None:
         """Waits for the acks of earlier messages in the partition, whose results a later ack would drop."""

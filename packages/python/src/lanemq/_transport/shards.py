@@ -82,6 +82,8 @@ class ShardMap:
 
     def __init__(self) -> None:
         self._queues: dict[str, _Placement] = {}
+        self.has_spread_queue = False
+        """Also set in a client with one address, which learns nothing else."""
 
     def learn(self, queue: str, headers: Mapping[str, str]) -> None:
         """Takes the headers of the response to a pop of the queue, or to a push that begins with it."""
