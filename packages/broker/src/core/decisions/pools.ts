@@ -49,7 +49,9 @@ export function joinPools(context: DecisionContext, queue: Queue): void {
     if (pool.grants && !new Grants({ list: pool.grants, partition: null }).allows('consume', queue.name)) continue;
     if (tooManyRefusal(state.tenants, queue.tenant, { groups: 1, positions: queue.slotCount })) continue;
     joined.add(pool);
-    const start = pool.mode === 'new' ? ({ mode: queue.slotCount === 0 ? 'all' : 'new' } as const) : pool;
+    // Other shards may have partitions of a spread queue that existed before.
+    const isEmpty = queue.slotCount === 0 && (queue.spread === 0 || queue.createdAtUs === nowUs);
+    const start = pool.mode === 'new' ? ({ mode: isEmpty ? 'all' : 'new' } as const) : pool;
     journal.subscription({
       number: state.nextSubscriptionNumber,
       queueNumber: queue.number,

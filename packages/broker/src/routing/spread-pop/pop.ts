@@ -165,22 +165,20 @@ export class RoutedPop<Response> {
 
   /** Registers the group in all shards, so that one which starts with new messages starts in all of them now. Resolves with a refusal, or null. */
   async register(): Promise<Popped<Response> | null> {
-    const { router } = this.#routing;
-    const { home, name, turns } = this.#source.tenant();
+    const { home, turns } = this.#source.tenant();
     if (turns.has(this.#source.key)) return null;
     const { isByLabels } = this.#source;
     const shards = [...new Set([home, ...this.#source.shards])];
     const refused = await this.tryStart(shards);
     if (refused !== null) return refused;
     const probe = (shard: number, continues?: string) => this.#probe(shard, { continues });
-    // The home shard knows all groups, even without partitions. It goes first if it may refuse a new one, and to
-    // tell the others which queues were created after the group began to poll their labels.
-    const view = router.isDown(home) ? null : await router.call(home, 'showTenant', name);
-    const isFull =
-      view !== null && !isRefused(view) && view.quota.maxGroups > 0 && view.use.groups >= view.quota.maxGroups;
-    const first = isFull || isByLabels ? await probe(home, isByLabels ? '0' : undefined) : null;
-    if (first?.kind === 'refused') return first;
-    const probes = await Promise.all(shards.map((shard) => probe(shard, first?.pollingSince)));
+    // The home shard knows all groups, even without partitions. It goes first, so that a group which it refuses is registered
+    // nowhere, and to tell the others which queues were created after the group began to poll their labels.
+    const first = await probe(home, isByLabels ? '0' : undefined);
+    if (first.kind === 'refused') return first;
+    const probes = await Promise.all(
+      shards.map((shard) => (shard === home && !isByLabels ? first : probe(shard, first.pollingSince))),
+    );
     if (probes.every(({ kind }) => kind === 'delivered' || kind === 'empty')) {
       if (turns.size >= turnsMax) turns.clear();
       if (!turns.has(this.#source.key)) turns.set(this.#source.key, new ShardTurns());
