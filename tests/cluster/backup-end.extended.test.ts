@@ -22,7 +22,7 @@ test('the backup of a broker that has left its cluster ends after its last push'
   const [{ dataFolder }] = cluster.brokers;
   await cluster.brokers[0].stop();
   const solo = await BrokerProcess.start({ dataFolder, args: ['--shards', '2', '--leave-cluster', 'allowed'] });
-  t.after(() => solo.stop());
+  t.after(() => solo.dispose());
   const pushedAt = new Date().toISOString();
   await solo.client.push([{ queue: 'orders', payload: 1 }]);
   const end = await endOf(`backup --data ${dataFolder} --to ${folder}/backup`);

@@ -452,6 +452,8 @@ export interface PlacementRecord {
   readonly state: 'changing' | 'active' | 'removed';
   /** The `accountSeparator` of an active queue that has one. */
   readonly separator?: string;
+  /** Of a changing queue: its shards disagree, as after a restore, so settling copies the home shard's part to the others. */
+  readonly isUneven?: boolean;
   /** The tenant's `firstShard` from now on. Missing = 0. */
   readonly firstShard?: number;
 }

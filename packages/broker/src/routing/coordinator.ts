@@ -218,15 +218,25 @@ export class Coordinator {
     }
     const response = await change.send(home, epoch, width);
     if (isRefused(response)) return response;
-    // The home shard has registered the groups that pop by the queue's labels.
-    const pools = orThrow(await router.call(home, 'registrations', queue, context)).filter(
-      ({ group }) => !records.some((each) => each.group === group),
-    );
     // Only the home shard knows the filtered groups of an unspread queue that had this name.
     const { deletedFilters = [] } = orThrow(await router.call(home, 'spreadOf', queue, context));
-    for (const shard of pools.length + deletedFilters.length > 0 ? guestsOf(tenant, width) : [])
-      orThrow(await router.call(shard, 'adopt', { queue, records: pools, deletedFilters }, context));
+    for (const shard of deletedFilters.length > 0 ? guestsOf(tenant, width) : [])
+      orThrow(await router.call(shard, 'adopt', { queue, records: [], deletedFilters }, context));
+    await this.#copyPools(tenant, queue, width);
     return response;
+  }
+
+  /** Only the home shard knows all groups that pop by labels. It registers them when a queue gets those labels. */
+  async #copyPools(tenant: TenantPlacements, queue: string, width: number): Promise<void> {
+    const { router } = this.#host;
+    const context = contextOf(tenant);
+    const groupsIn = async (shard: number) => orThrow(await router.call(shard, 'registrations', queue, context));
+    const pools = (await groupsIn(tenant.home)).filter((each) => each.pools !== undefined);
+    for (const shard of pools.length > 0 ? guestsOf(tenant, width) : []) {
+      const known = new Set((await groupsIn(shard)).map(({ group }) => group));
+      const records = pools.filter(({ group }) => !known.has(group));
+      if (records.length > 0) orThrow(await router.call(shard, 'adopt', { queue, records }, context));
+    }
   }
 
   async #reconfigure<Response>(
@@ -234,11 +244,17 @@ export class Coordinator {
     change: QueueChange<Response>,
     width: number,
   ): Called<Response> {
+    const partly = (refusal: Refusal): Refusal => partlyApplied(refusal, 'send the request again');
     const shards = [...guestsOf(tenant, width), tenant.home];
     for (let i = 0; ; i++) {
       const response = await change.send(shards[i], tenant.epoch, width);
-      if (isRefused(response)) return i === 0 ? response : partlyApplied(response, 'send the request again');
-      if (i === shards.length - 1) return response;
+      if (isRefused(response)) return i === 0 ? response : partly(response);
+      if (i < shards.length - 1) continue;
+      if (width === 0) return response;
+      return this.#copyPools(tenant, change.queue, width).then(
+        () => response,
+        (error: unknown) => partly(refusalOf(error)),
+      );
     }
   }
 
@@ -255,10 +271,11 @@ export class Coordinator {
       const { shards, separator, copy } = orThrow(
         await router.call(current.home, 'spreadOf', queue, contextOf(current)),
       );
-      for (const source of copy?.reading.from ?? []) current = await this.#settle(current, source.queue);
+      const uneven = placement.isUneven ? copy : undefined;
+      for (const source of uneven?.reading.from ?? []) current = await this.#settle(current, source.queue);
       const context = contextOf(current);
       const kept = guestsOf(current, shards);
-      if (copy !== undefined) await this.#copyPart(copy, kept, context);
+      if (uneven !== undefined) await this.#copyPart(uneven, kept, context);
       // After a restore, shard 0 may have a part of an earlier queue with this name.
       const orphans = guestsOf({ home: current.home }, (current.firstShard ?? 0) + width).filter(
         (shard) => !kept.includes(shard),
@@ -274,7 +291,7 @@ export class Coordinator {
     return current;
   }
 
-  /** Changes nothing after a creation. After a restore or a repair, a shard may lack the part, or have an outdated one. */
+  /** After a restore or a repair, a shard may lack the part, or have an outdated one. */
   async #copyPart(copy: PartCopy, shards: readonly number[], context: Context): Promise<void> {
     const { router } = this.#host;
     const queue = copy.record.name;

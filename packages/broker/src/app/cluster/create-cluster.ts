@@ -193,7 +193,7 @@ async function continueLog(disk: NodeDisk, plain: Hasher, log: (text: string) =>
     throw new NoFolder(`the log in ${disk.location} is damaged: ${damage[0].reason}; see \`lanemq repair\``);
   if (lastSequence === 0) throw new NoFolder(`${disk.location} holds no log: without --data a new cluster begins`);
   const end = { sequence: lastSequence, digest: replay.state.digest >>> 0 };
-  return { ...continueHistory(end, new SystemRandom(), plain), end, inventory: inventoryOf(replay.state) };
+  return { ...continueHistory(end, new SystemRandom(), plain), end, inventory: inventoryOf(replay.state, true) };
 }
 
 function linkOf({ nats }: ClusterOrder, log: (text: string) => void): LinkOptions {

@@ -10,6 +10,7 @@ import type { Queue, Subscription } from '../state/queue.ts';
 import { accountRecord } from './accounts.ts';
 import { adoptGroups } from './configure.ts';
 import { type DecisionContext, findQueue } from './decision.ts';
+import { decideDeleteGroup } from './groups.ts';
 import type { Refusal } from './outcomes.ts';
 import { decidePauseGroup, decidePauseQueue, type PauseChange } from './pause.ts';
 
@@ -24,19 +25,19 @@ function isPaused({ pausedAtUs = 0 }: { readonly pausedAtUs?: number }): boolean
   return pausedAtUs > 0;
 }
 
-function pauseOf(record: QueueRecord | SubscriptionRecord): PauseChange {
+function pauseOf(record: Pick<QueueRecord, 'pausedAtUs' | 'pauseTerms'>): PauseChange {
   return isPaused(record) ? (record.pauseTerms ?? { untilTimeUs: 0, by: '', reason: '' }) : null;
 }
 
 function readingOf({ route }: Queue): ReadingChange {
   if (route === null) return { from: null };
   const { from, where, partitionBy } = route.record;
-  return {
-    from: route.sources.map(({ queue }, i) => ({ queue: queue.name, where: from?.[i].where ?? null })),
-    where,
-    partitionBy,
-    start: from?.some(({ sinceUs }) => sinceUs === 0) ? 'all' : 'now',
-  };
+  const sources = (from ?? []).map((source, i) => ({
+    queue: route.sources[i].queue.name,
+    where: source.where,
+    startsNow: source.sinceUs !== 0,
+  }));
+  return { from: sources, where, partitionBy, start: 'all' };
 }
 
 function groupsOf(queue: Queue): Subscription[] {
@@ -52,25 +53,26 @@ export function copyOfPart(queue: Queue): PartCopy {
   return { record: queue.record(), reading: readingOf(queue), groups };
 }
 
-/** A text for the queue's settings, and one for each group. A part agrees with the home shard's if it has all texts of that one. */
-export function settingsOfPart(queue: Queue): string[] {
+/** Equal in parts that agree. It leaves out groups without a filter or a pause, which their next pop registers in every shard. */
+export function settingsOfPart(queue: Queue): string {
   const { namespace, task, options, setOptions } = queue;
-  const { start, ...reading } = readingOf(queue);
-  return [
-    [namespace, task, setOptions.map((name) => [name, options[name]]), isPaused(queue), reading],
-    ...groupsOf(queue).map((each) => [each.group, each.queue.group && each.queue.where, isPaused(each)]),
-  ].map((each) => JSON.stringify(each));
+  const values = setOptions.map((name) => [name, options[name]]);
+  const groups = groupsOf(queue)
+    .filter((each) => each.queue !== queue || isPaused(each))
+    .map((each) => JSON.stringify([each.group, each.queue !== queue && each.queue.where, isPaused(each)]));
+  return JSON.stringify([namespace, task, values, isPaused(queue), readingOf(queue), groups.sort()]);
 }
 
-/** True if the queue here places partitions in another way, so it is an earlier or later queue with the same name. */
-export function isOtherQueue(context: DecisionContext, { record }: PartCopy): boolean {
+/** True if the queue here cannot have become the home shard's, so it is an earlier or later one with the same name. */
+export function isOtherQueue(context: DecisionContext, { record, reading }: PartCopy): boolean {
   const queue = findQueue(context, record.name);
   const { spread, accountSeparator = '' } = record.options;
   if (queue === undefined) return false;
   return (
     queue.spread !== spread ||
     queue.accountSeparator !== accountSeparator ||
-    queue.firstShard !== (record.firstShard ?? 0)
+    queue.firstShard !== (record.firstShard ?? 0) ||
+    (reading.from !== null && queue.route === null)
   );
 }
 
@@ -90,6 +92,15 @@ export function adoptPart(context: DecisionContext, { record, reading, groups }:
   if (options.kind === 'history') raiseFormat(context);
   const queue = adoptRecord(context, record);
   if (typeof applyRoute === 'function') applyRoute(queue);
+  for (const each of groupsOf(queue)) {
+    const atHome = groups.find((group) => group.record.group === each.group);
+    if ((each.queue !== queue) !== Boolean(atHome?.where)) decideDeleteGroup(context, each, false);
+    else if (isPaused(each) !== isPaused(atHome?.record ?? {}))
+      decidePauseGroup(context, each, pauseOf(atHome?.record ?? {}));
+  }
+  const { deletedFilters = [] } = record;
+  if (String(queue.deletedFilters) !== String(deletedFilters))
+    context.journal.queue({ ...queue.record(), deletedFilters });
   for (const group of groups) {
     const refusal = transient(adoptGroup(context, queue, group));
     if (refusal !== null) return refusal;
@@ -117,11 +128,7 @@ function adoptRecord(context: DecisionContext, { idsSinceUs, ...record }: QueueR
 function adoptGroup(context: DecisionContext, queue: Queue, { record, where }: PartCopy['groups'][0]): Refusal | null {
   const { group, sinceUs } = record;
   const filter = where && { queue: queue.name, group, where };
-  const known = queue.forGroup(group).subscription(group);
-  if (known?.registered) {
-    if (isPaused(known) !== isPaused(record)) decidePauseGroup(context, known, pauseOf(record));
-    return filter && decideReplaceFilter(context, filter);
-  }
+  if (queue.forGroup(group).subscription(group)?.registered) return filter && decideReplaceFilter(context, filter);
   const consumed = filter === null ? queue : ensureFilter(context, filter, sinceUs);
   if ('ok' in consumed) return consumed;
   adoptGroups(context, consumed, [record]);

@@ -8,7 +8,7 @@ import { firstShardField, noQueue, type Tenant } from '../state/tenants.ts';
 import type { Refusal } from './outcomes.ts';
 import { settingsOfPart } from './part-copies.ts';
 
-export type QueuePlacement = Pick<PlacementRecord, 'queue' | 'width' | 'state' | 'separator'>;
+export type QueuePlacement = Pick<PlacementRecord, 'queue' | 'width' | 'state' | 'separator' | 'isUneven'>;
 
 /** The shards that have partitions of a spread queue. */
 interface ShardRange {
@@ -17,7 +17,7 @@ interface ShardRange {
 }
 
 interface Part extends ShardRange {
-  readonly settings: ReadonlySet<string>;
+  readonly settings?: string | undefined;
 }
 
 function isInRange({ firstShard, width }: ShardRange, shard: number): boolean {
@@ -44,7 +44,7 @@ export interface PlacementInventory {
     readonly width: number;
     readonly firstShard?: number;
     /** See `settingsOfPart`. */
-    readonly settings: readonly string[];
+    readonly settings?: string;
   }[];
 }
 
@@ -59,7 +59,8 @@ export function placementsOf({ name, number, shard, epoch, firstShard, placement
   return { name, number, home: shard ?? 0, epoch, ...firstShardField(firstShard), queues: [...placements.values()] };
 }
 
-export function inventoryOf({ tenants, spreadQueues }: BrokerState): PlacementInventory {
+/** @param hasSettings for shards that may end at different times. Otherwise a client knows of a difference, and repeats its request */
+export function inventoryOf({ tenants, spreadQueues }: BrokerState, hasSettings = false): PlacementInventory {
   return {
     tenants: tenants.all().flatMap((tenant) => (tenant.isClosing ? [] : placementsOf(tenant))),
     parts: [...spreadQueues].flatMap((queue) => {
@@ -70,7 +71,7 @@ export function inventoryOf({ tenants, spreadQueues }: BrokerState): PlacementIn
         queue: name,
         width,
         ...firstShardField(firstShard),
-        settings: settingsOfPart(queue),
+        ...(hasSettings && { settings: settingsOfPart(queue) }),
       };
     }),
   };
@@ -79,7 +80,7 @@ export function inventoryOf({ tenants, spreadQueues }: BrokerState): PlacementIn
 /** The record for shard 0. Epochs are never reused, not even by a later tenant of the same name. */
 export function nextPlacement(
   { tenants }: BrokerState,
-  { tenant, epoch, queue, width, state, separator, firstShard }: PlacementRecord,
+  { tenant, epoch, queue, width, state, separator, isUneven, firstShard }: PlacementRecord,
 ): PlacementRecord {
   return {
     tenant,
@@ -88,6 +89,7 @@ export function nextPlacement(
     width,
     state,
     ...(separator && { separator }),
+    ...(isUneven && { isUneven }),
     ...firstShardField(firstShard),
   };
 }
@@ -105,14 +107,14 @@ export function missingPlacements(shards: readonly PlacementInventory[]): Placem
   const ranges = new Map<string, Map<string, Part[]>>();
   const partsOf = (tenant: string, queue: string): Part[] => {
     const queues = ranges.get(tenant) ?? new Map<string, Part[]>();
-    const parts = queues.get(queue) ?? shards.map(() => ({ firstShard: 0, width: 0, settings: new Set<string>() }));
+    const parts = queues.get(queue) ?? shards.map(() => ({ firstShard: 0, width: 0 }));
     ranges.set(tenant, queues.set(queue, parts));
     return parts;
   };
   for (const [shard, { tenants, parts }] of shards.entries()) {
     for (const { name, epoch } of tenants) epochs.set(name, Math.max(epoch, epochs.get(name) ?? 0));
     for (const { tenant, queue, firstShard = 0, width, settings } of parts)
-      partsOf(tenant, queue)[shard] = { firstShard, width, settings: new Set(settings) };
+      partsOf(tenant, queue)[shard] = { firstShard, width, settings };
   }
   const records: PlacementRecord[] = [];
   for (const { name, number: tenant, home, queues, epoch: recorded, firstShard = 0 } of shards[0].tenants) {
@@ -129,11 +131,11 @@ export function missingPlacements(shards: readonly PlacementInventory[]): Placem
       const parts = partsOf(name, queue);
       const isAsPlaced = (part: Part, shard: number): boolean =>
         shard === home || isInRange({ firstShard, width }, shard)
-          ? part.width === width && part.firstShard === firstShard && parts[home]?.settings.isSubsetOf(part.settings)
+          ? part.width === width && part.firstShard === firstShard && part.settings === parts[home]?.settings
           : part.width === 0;
       if (parts.every(isAsPlaced)) continue;
       const end = Math.max(firstShard + width, ...parts.map((part) => part.firstShard + part.width));
-      records.push({ ...common, queue, width: end - first, state: 'changing' });
+      records.push({ ...common, queue, width: end - first, state: 'changing', isUneven: true });
     }
   }
   return records;

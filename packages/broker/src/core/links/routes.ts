@@ -13,7 +13,10 @@ import type { Conditions, RouteRecord, RouteSource } from './link-records.ts';
 
 /** The reading options of a configure. Missing = unchanged. */
 export interface ReadingChange {
-  readonly from?: readonly { readonly queue: string; readonly where: Conditions }[] | null;
+  /** `startsNow` exempts one source from `start`. */
+  readonly from?:
+    | readonly { readonly queue: string; readonly where: Conditions; readonly startsNow?: boolean }[]
+    | null;
   readonly where?: Conditions;
   readonly partitionBy?: string;
   readonly start?: 'now' | 'all';
@@ -155,12 +158,17 @@ export function planRoute(
       `every source of ${command.queue} has its own filter, so where has no effect: ${advice}`,
     );
   }
-  const startUs = reading.start === 'all' ? 0 : context.nowUs;
+  const fromNow = sources.filter((_, i) => reading.start !== 'all' || reading.from?.[i].startsNow);
   // A queue that was created again has another number, so it is a new source.
   const kept = sources.filter(({ number }) => before?.from?.some(({ queue }) => queue === number));
-  const backfills = reading.start === 'all' && kept.length < sources.length;
-  const sourceOf = ({ number }: Queue, where: Conditions): RouteSource => ({
-    ...(before?.from?.find(({ queue }) => queue === number) ?? { queue: number, where, sinceUs: startUs }),
+  const skipped = [...new Set([...kept, ...fromNow])];
+  const backfills = skipped.length < sources.length;
+  const sourceOf = (source: Queue, where: Conditions): RouteSource => ({
+    ...(before?.from?.find(({ queue }) => queue === source.number) ?? {
+      queue: source.number,
+      where,
+      sinceUs: fromNow.includes(source) ? context.nowUs : 0,
+    }),
     where,
   });
   const record: RouteRecord = {
@@ -190,7 +198,7 @@ export function planRoute(
     );
   return (queue) => {
     if (isChanged) writeRoute(context, record);
-    if (backfills) startBackfill(context, queue, 0, kept);
+    if (backfills) startBackfill(context, queue, 0, skipped);
     passOnOptions(context, queue);
   };
 }

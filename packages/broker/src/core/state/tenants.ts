@@ -222,7 +222,7 @@ export class Tenants {
     return tenant;
   }
 
-  place({ tenant: number, epoch, queue, width, state, separator, firstShard = 0 }: PlacementRecord): void {
+  place({ tenant: number, epoch, queue, width, state, separator, isUneven, firstShard = 0 }: PlacementRecord): void {
     const tenant = this.of(number);
     tenant.epoch = epoch;
     tenant.firstShard = firstShard;
@@ -231,7 +231,13 @@ export class Tenants {
     if (state === 'changing') tenant.lastChanged = { queue, epoch };
     if (state === 'removed') tenant.placements.delete(queue);
     else if (this.ownShard === 0)
-      tenant.placements.set(queue, { queue, width, state, ...(separator && { separator }) });
+      tenant.placements.set(queue, {
+        queue,
+        width,
+        state,
+        ...(separator && { separator }),
+        ...(isUneven && { isUneven }),
+      });
   }
 
   /** Records from which `place` rebuilds all epochs and placements. */

@@ -41,7 +41,7 @@ export function lackOfShards(backups: readonly string[], missing: readonly numbe
 export async function inventoriesOf(copies: ReadonlyMap<number, ShardCopy>): Promise<Map<number, PlacementInventory>> {
   const inventories = new Map<number, PlacementInventory>();
   for (const [shard, { location }] of copies)
-    inventories.set(shard, inventoryOf(await readState(new NodeDisk(location))));
+    inventories.set(shard, inventoryOf(await readState(new NodeDisk(location)), true));
   return inventories;
 }
 

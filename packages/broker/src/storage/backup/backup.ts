@@ -23,7 +23,7 @@ import { BackupError, type BackupManifest, manifestName, missingFiles } from './
 import { endOf, inventoriesOf, lackOfShards, newestCopies, type ShardCopy, timeText } from './backup-set.ts';
 import { type CopyFacts, type CopyWatcher, copyFolder, openEarlier } from './folder-copy.ts';
 import { forkHistory, markDisagreements } from './fork-history.ts';
-import { awaitSync, lastSyncMs } from './replica-sync.ts';
+import { awaitSync, isMember, lastSyncMs } from './replica-sync.ts';
 import { holdsShard, listShards, missingShards, shardLocation, shardsFolder, shardsText } from './shard-folders.ts';
 import { countHeads, withObjects } from './tiered-folder.ts';
 import { strangerAmong, verifyDataFolder } from './verify.ts';
@@ -106,7 +106,7 @@ export async function backUp(order: BackupOrder, watcher: CopyWatcher, ledgers: 
         ...(await tokensOf(from, watcher, ledgers)),
         ...(others.length > 0 && { shards: others }),
         ...lack,
-        ...(membership !== null && { completeAt: timeText(Math.max(syncedAtUs, facts.lastStampUs)) }),
+        ...((await isMember(from)) && { completeAt: timeText(Math.max(syncedAtUs, facts.lastStampUs)) }),
         ...(isReplica && { history: membership.history }),
       };
       await writeFile(join(into.location, manifestName), `${JSON.stringify(manifest)}\n`, { flush: true, mode: 0o600 });
@@ -227,8 +227,7 @@ export async function restoreBackup(
     // The manifests of earlier releases do not say what they lack.
     const missing = found.missingShards?.filter((shard) => !copies.has(shard)) ?? [];
     if (missing.length > 0) throw lackOfShards(backups, missing);
-    // No later step sees all shards, as `serve` and `cluster create` do in a complete directory.
-    if (shards.includes(0) && leftOut.length > 0) await markDisagreements(copy, await inventoriesOf(copies));
+    if (shards.includes(0) && copies.size > 1) await markDisagreements(copy, await inventoriesOf(copies));
     const facts = withEnd(copied, manifests);
     let heads = 0;
     for (const disk of shards.map((shard) => new NodeDisk(shardLocation(copy.location, shard)))) {

@@ -21,7 +21,7 @@ import { drawName, readMembership, writeMembership } from '../folder/membership.
 import { Replay } from '../folder/replay.ts';
 import { newestState, roomForRows } from '../folder/snapshots.ts';
 import { SoloLog } from '../log/solo-log.ts';
-import { forgetSync, replicaFile } from './replica-sync.ts';
+import { forgetSync, isMember } from './replica-sync.ts';
 import { holdsLog, listShards, refuseMissingShards, shardLocation } from './shard-folders.ts';
 
 /** A fork skips between one and two times this many partition ids. A shard has ids for about 2,700 forks. */
@@ -59,9 +59,7 @@ export async function leaveCluster(dataFolder: string): Promise<boolean> {
   const members: NodeDisk[] = [];
   for (const shard of await listShards(root)) {
     const disk = new NodeDisk(shardLocation(dataFolder, shard));
-    const membership = await readMembership(disk);
-    if (membership === null) continue;
-    if (membership.isForked !== true || (await disk.list('')).includes(replicaFile)) members.push(disk);
+    if (await isMember(disk)) members.push(disk);
   }
   if (members.length === 0) return false;
   const lock = await root.lock();
@@ -75,8 +73,8 @@ export async function leaveCluster(dataFolder: string): Promise<boolean> {
 }
 
 /**
- * Marks the spread queues on which the shards disagree, for the first leader to resolve. A standalone broker does this before it
- * serves, but the brokers of a cluster route from their first moment. Resolves with false when all agree.
+ * Marks the spread queues on which the shards disagree, for the first leader to resolve. A standalone broker finds missing parts
+ * by itself, but the brokers of a cluster route from their first moment. Resolves with false when all agree.
  */
 export async function markDisagreements(
   first: Disk,

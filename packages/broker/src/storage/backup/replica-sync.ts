@@ -66,6 +66,12 @@ export async function reportSync(
   await disk.remove(replicaFile).catch(ignore);
 }
 
+/** True for a shard's directory that has not left its cluster. One that has diverged is marked as forked while its member still runs. */
+export async function isMember(disk: Disk): Promise<boolean> {
+  const membership = await readMembership(disk);
+  return membership !== null && (membership.isForked !== true || (await disk.list('')).includes(replicaFile));
+}
+
 /** Removes the file that a crashed member has left. */
 export function forgetSync({ location }: Disk): Promise<void> {
   return rm(join(location, replicaFile), { force: true });

@@ -307,7 +307,7 @@ export class PlacementWorld {
   }
 
   #auditPlacements(): void {
-    const inventories = this.#states.map(inventoryOf);
+    const inventories = this.#states.map((state) => inventoryOf(state));
     const placements = inventories[0].tenants.flatMap(({ queues }) => queues);
     ensure(
       placements.every(({ state }) => state === 'active'),
