@@ -22,7 +22,7 @@ import {
 import { Heap } from '../../src/core/readiness/heap.ts';
 import { DueTable } from '../../src/core/state/due-table.ts';
 import { KvHistory } from '../../src/core/state/kv-history.ts';
-import { KvTable } from '../../src/core/state/kv-table.ts';
+import { KvTable, kvPlace } from '../../src/core/state/kv-table.ts';
 import { TimerTable } from '../../src/core/state/timer-table.ts';
 import type { Reply, SentTransaction } from '../../src/engine/mod.ts';
 import { why } from '../../src/features/diagnostics/operations.ts';
@@ -442,8 +442,10 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
         'kvWritten',
         (original) =>
           function (this: BrokerState, record): void {
-            const isLost = record.version % 20 === 0 && Number(record.value) > 0;
-            original.call(this, isLost ? { ...record, value: `${Number(record.value) - 1}` } : record);
+            // Values are encrypted here, so the key keeps its earlier one.
+            const before = this.kv.find(kvPlace(record.tenant, record.namespace, record.key), record.stampUs);
+            const isLost = record.version % 20 === 0 && record.value !== null && before !== null;
+            original.call(this, isLost ? { ...record, value: before.value } : record);
           },
       ),
     ],

@@ -64,6 +64,8 @@ export class RecordsWorld {
       task,
     }));
     this.#jobs.push(...jobs);
+    // Pushes to two shards in the same virtual microsecond would have no order.
+    await this.#machine.scheduler.advance(1);
     const timing = this.#random.integer(6) === 0 && { delayMs: 3000 };
     await this.#machine.enqueue(
       ...jobs.map(({ id, task }) => ({ partition, transactionId: id, payload: { task }, ...timing })),
