@@ -84,11 +84,15 @@ class Acks:
         awaited = self._awaited()
         return sum(len(backlog.entries) for backlog in awaited) > 1000 or any(backlog.is_late for backlog in awaited)
 
+    @property
+    def is_any_late(self) -> bool:
+        return any(backlog.is_late for backlog in self._backlogs.values())
+
     def _awaited(self) -> Collection[_Backlog]:
         """A shard whose acks are late probably has no leader. It is left out if other shards may have work."""
-        if len(self._backlogs) > 1 or self._transport.shards.has_spread_queue:
-            return [backlog for backlog in self._backlogs.values() if not backlog.is_late]
-        return self._backlogs.values()
+        timely = [backlog for backlog in self._backlogs.values() if not backlog.is_late]
+        has_others = timely or len(self._backlogs) < self._transport.shards.width_max
+        return timely if has_others else self._backlogs.values()
 
     def add(self, message: Message, ack: Ack, on_response: Callable[[bool], None]) -> None:
         entry = _Entry(ack.encode(message), message, ack, on_response, monotonic())

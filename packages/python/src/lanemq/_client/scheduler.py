@@ -157,6 +157,8 @@ class Scheduler:
             pool.start_waiting(now)
         if self._is_ready and not self._is_stopping and not self._acks.is_lagging:
             for pool in self._pools:
+                if pool.acking and self._acks.is_any_late:
+                    pool.acking.clear()
                 # A redelivered job may crash the process.
                 pool.fetch(now, may_prefetch=not self._redeliveries)
 

@@ -82,8 +82,12 @@ class ShardMap:
 
     def __init__(self) -> None:
         self._queues: dict[str, _Placement] = {}
-        self.has_spread_queue = False
-        """Also set in a client with one address, which learns nothing else."""
+        self.width_max = 1
+        """The most shards that a queue has. A client with one address learns only this."""
+
+    def learn_width(self, headers: Mapping[str, str]) -> None:
+        if match := _PLACEMENT.fullmatch(headers.get("lanemq-shards", "")):
+            self.width_max = max(self.width_max, int(match[2] or match[1]) - int(match[1]) + 1)
 
     def learn(self, queue: str, headers: Mapping[str, str]) -> None:
         """Takes the headers of the response to a pop of the queue, or to a push that begins with it."""

@@ -246,7 +246,7 @@ class _Sender:
                     tries.is_strict = self._honours_keys
                 body, headers = await self._send_once(request, address, token, tries.key())
                 address.is_down = False
-                self._shards.has_spread_queue |= "-" in headers.get("lanemq-shards", "")
+                self._shards.learn_width(headers)
                 if shard is not None:
                     self.addresses.heard(address, headers.get("lanemq-leads"))
                     if request.queue is not None:
