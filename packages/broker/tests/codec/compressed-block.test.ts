@@ -34,10 +34,15 @@ function batch(shape: Shape, from = 0, count = batchItems): BinaryItem[] {
   });
 }
 
-/** Hides counts of stored bytes, and the microseconds of IDs and times, which depend on how often a broker has read its clock. */
+/** Hides counts of stored bytes, and the microseconds of IDs, times and positions, which depend on how often a broker has read its clock. */
 function masked(value: unknown): unknown {
   const text = JSON.stringify(value, (name, member) => (/bytes/i.test(name) ? undefined : member));
-  return JSON.parse(text.replaceAll(/-7[\da-f]{3}-/g, '-7000-').replaceAll(/\d{3}Z/g, '000Z'));
+  return JSON.parse(
+    text
+      .replaceAll(/-7[\da-f]{3}-/g, '-7000-')
+      .replaceAll(/\d{3}Z/g, '000Z')
+      .replaceAll(/(?<="position":\d{13})\d{3}/g, '000'),
+  );
 }
 
 async function assertEqualForms(scenario: (broker: BlockMachine) => Promise<void>, settings: BlockSettings = {}) {
