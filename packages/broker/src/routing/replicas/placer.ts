@@ -66,9 +66,11 @@ export class ReplicaPlacer {
     const isPlaced = record.members.length > 0;
     const isUpgraded = nodes.every(({ features }) => features?.includes('format-18'));
     if (!isPlaced && namesOf(nodes.filter(isUp)).length <= replicasPerShard) {
+      if (!isUpgraded || without !== undefined || shardCount(nodes) === 1) return { version, moves: [] };
+      if (!haveReported(nodes)) return notReady;
       // Three members need no record, but only a record shows that one of them is still copying.
-      const isFull = candidatesAmong(nodes).length === replicasPerShard && without === undefined && isUpgraded;
-      if (!isFull || movesTo(plan([], candidatesAmong(nodes), nodes), nodes).length === 0)
+      const three = candidatesAmong(nodes);
+      if (three.length < replicasPerShard || movesTo(plan([], three, nodes), nodes).length === 0)
         return { version, moves: [] };
     }
     if (!isUpgraded)

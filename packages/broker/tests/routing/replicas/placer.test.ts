@@ -96,6 +96,8 @@ describe('the leader of shard 0', () => {
     const nodes = [...full(['a', 'b']), ...full(['c'], { heardMs: 9000 }), node('d', [1])];
     assert.deepEqual((await leader([], nodes).placer.rebalance(false)).moves, [{ shard: 2, to: ['d'], from: [] }]);
     assert.deepEqual(await leader([], full(abc)).placer.rebalance(false), { version: 1, moves: [] });
+    const starting = nodes.with(3, node('d', [], { replicas: undefined }));
+    assert.equal((await leader([], starting).placer.rebalance(false)).code, 'retry');
   });
 
   it('does not name a removed member in the first record', async () => {
