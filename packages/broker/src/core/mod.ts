@@ -165,7 +165,7 @@ export {
   type TenantPlacements,
 } from './decisions/placements.ts';
 export { endPools } from './decisions/pools.ts';
-export { decidePop, decideRegistration } from './decisions/pop.ts';
+export { decidePop, decideRegistration, popFilterRefusal } from './decisions/pop.ts';
 export type { MissingRow, PopCommand, PopDecision, PopTarget } from './decisions/pop-command.ts';
 export {
   decidePopCancel,

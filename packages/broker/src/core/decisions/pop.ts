@@ -2,7 +2,7 @@
 
 import { limits } from '@lanemq/protocol';
 import { declareTaskQueue } from '../jobs/task-queues.ts';
-import { ensureFilter } from '../links/routes.ts';
+import { ensureFilter, filterRefusal } from '../links/routes.ts';
 import { hasLimits } from '../readiness/holds.ts';
 import { byPriority, type Labels, queuesWith } from '../readiness/labels.ts';
 import { isRateLimited } from '../readiness/rates.ts';
@@ -49,6 +49,11 @@ export function decideRegistration(context: DecisionContext, command: PopCommand
     prepareGroup(context, command) ??
     register(context, name, findQueue(context, name)?.forGroup(command.group), command);
   return 'ok' in subscription ? subscription : null;
+}
+
+/** Why `decidePop` would refuse the group's filter. */
+export function popFilterRefusal(context: DecisionContext, { target, group, where }: PopCommand): Refusal | null {
+  return where && target.kind !== 'discover' ? filterRefusal(context, { queue: target.queue, group, where }) : null;
 }
 
 /** Checks the names, and creates the hidden queue of a filtered group. */

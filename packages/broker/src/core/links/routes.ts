@@ -115,6 +115,8 @@ interface RouteCommand {
   readonly reading?: ReadingChange;
   /** The options have Queen MQ's meaning. */
   readonly isLiteral?: boolean;
+  /** A queue with partitions may become a reading queue. */
+  readonly mayHavePartitions?: boolean;
   /** The feature gate `added-sources`. Missing = it is open. */
   readonly canExtendReaders?: () => boolean;
 }
@@ -181,7 +183,7 @@ export function planRoute(
   if (isChanged && existing?.backfill) return backfillRefusal(existing, 'conflict');
   const refused =
     graphRefusal(existing, sources) ??
-    (before === undefined ? conversionRefusal(context, command, existing) : null) ??
+    (before === undefined && !command.mayHavePartitions ? conversionRefusal(context, command, existing) : null) ??
     spreadRefusal(
       existing?.spread ?? command.options.spread ?? 0,
       command.options.accountSeparator ?? '',
@@ -298,27 +300,40 @@ export interface GroupFilter {
   readonly where: readonly FilterCondition[];
 }
 
-/** The hidden queue of a filtered group. A new one gets the matches from `sinceUs` on, and the caller must register the group. */
-export function ensureFilter(
-  context: DecisionContext,
-  { queue: name, group, where }: GroupFilter,
-  sinceUs: number,
-): Queue | Refusal {
-  const { state, journal, tenant } = context;
+function filterRecord(number: number, source: Queue, where: Conditions, sinceUs: number): RouteRecord {
+  return { queue: number, from: [{ queue: source.number, where: null, sinceUs }], where, partitionBy: 'same' };
+}
+
+/** Why `ensureFilter` would fail. */
+export function filterRefusal(context: DecisionContext, { queue: name, group, where }: GroupFilter): Refusal | null {
+  const { state, tenant, nowUs } = context;
   const source = findQueue(context, name);
   if (source === undefined)
     return refusal('queue_not_found', `queue ${name} does not exist: a filtered pop does not create it`);
   const known = source.forGroup(group);
   if (known.subscription(group) !== undefined) {
-    if (known.where === conditionsText(where)) return known;
+    if (known.where === conditionsText(where)) return null;
     const has = known.where === null ? 'without a filter' : `with another filter: ${known.where}`;
     return refusal('where_mismatch', `group ${group} consumes queue ${name} ${has}`);
   }
-  const number = state.nextQueueNumber;
-  const record = { queue: number, from: [{ queue: source.number, where: null, sinceUs }], where, partitionBy: 'same' };
-  const refused =
-    newReaderRefusal(source) ?? tooManyRefusal(state.tenants, tenant, { groups: 1 }) ?? admit(context, record);
+  return (
+    newReaderRefusal(source) ??
+    tooManyRefusal(state.tenants, tenant, { groups: 1 }) ??
+    admit(context, filterRecord(state.nextQueueNumber, source, where, nowUs))
+  );
+}
+
+/** The hidden queue of a filtered group. A new one gets the matches from `sinceUs` on, and the caller must register the group. */
+export function ensureFilter(context: DecisionContext, filter: GroupFilter, sinceUs: number): Queue | Refusal {
+  const refused = filterRefusal(context, filter);
   if (refused !== null) return refused;
+  const { state, journal } = context;
+  const { group, where } = filter;
+  const source = findQueue(context, filter.queue) as Queue;
+  const known = source.forGroup(group);
+  if (known.subscription(group) !== undefined) return known;
+  const number = state.nextQueueNumber;
+  const record = filterRecord(number, source, where, sinceUs);
   journal.queue({ ...source.record(), number, filterOf: { queue: source.number, group } });
   writeRoute(context, record);
   const hidden = state.links.queue(number);

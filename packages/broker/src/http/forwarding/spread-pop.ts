@@ -20,7 +20,7 @@ import { readStart } from '../messages/pop-parameters.ts';
 import { deliveryName, isStale, needsGroupName, numberIn, repeatsOnlyName, trialName } from './headers.ts';
 import { relay, respond } from './relay.ts';
 import { describeQueue } from './shard-hints.ts';
-import { mayHaveApplied, type ShardAnswer, type SpreadRequest, statusOf } from './spread-request.ts';
+import { isPostponed, mayHaveApplied, type ShardAnswer, type SpreadRequest, statusOf } from './spread-request.ts';
 
 const firstShardName = shardHints.firstShard.toLowerCase();
 
@@ -110,7 +110,7 @@ function routedPop(spread: SpreadRequest, query: AskedPop, onLost?: () => void):
     mayBeRepeated: headerOf(spread.call.request, popIdHeader)?.endsWith(firstCopyMark) === false,
     firstShard: Number(headerOf(spread.call.request, firstShardName)),
     tenant: () => spread.tenant,
-    attempt: (shard, how) => attempt(spread, shard, how, commitsOnDelivery && !how.isProbe, onLost),
+    attempt: (shard, how) => attempt(spread, shard, how, query, onLost),
   });
 }
 
@@ -157,7 +157,7 @@ function attempt(
   spread: SpreadRequest,
   shard: number,
   how: PopAttempt,
-  commits: boolean,
+  { commitsOnDelivery, setsGroup }: AskedPop,
   onLost: (() => void) | undefined,
 ): Pending<Popped<ShardAnswer>> {
   const wait = how.waitMs > 0 ? { timeout: String(how.waitMs) } : { wait: 'false' };
@@ -179,7 +179,10 @@ function attempt(
     if (leaseStamp >= 0) return { ...popped, kind: 'delivered', leaseStamp };
     const isUncertain = mayHaveApplied(response);
     if (isUncertain) onLost?.();
-    const kind = kindWithoutMessages(statusOf(response), isStale(response), commits && isUncertain);
+    // A filter that one shard cannot take yet must not begin in the others.
+    const isVeto = setsGroup && how.isTrial && !how.failsFast && isPostponed(response);
+    const mayHaveCommitted = commitsOnDelivery && !how.isProbe && isUncertain;
+    const kind = isVeto ? 'refused' : kindWithoutMessages(statusOf(response), isStale(response), mayHaveCommitted);
     return { ...popped, kind, leaseStamp: 0 };
   };
   return { answer: answer.then(classify), withdraw };

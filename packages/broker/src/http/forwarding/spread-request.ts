@@ -25,6 +25,15 @@ export function mayHaveApplied(answer: ShardAnswer): boolean {
   return answer.status >= 500 && Buffer.concat(answer.body).includes('"outcome_unknown"');
 }
 
+/** True if the shard is well, but cannot do this yet. */
+export function isPostponed(answer: ShardAnswer): boolean {
+  const hasCode = (code: string): boolean =>
+    'code' in answer
+      ? answer.code === code
+      : answer.status >= 500 && Buffer.concat(answer.body).includes(`"code":"${code}"`);
+  return hasCode('retry') || hasCode('memory_pressure');
+}
+
 /** Never rejects. */
 export type FollowUp = (response: ShardAnswer) => Promise<unknown>;
 

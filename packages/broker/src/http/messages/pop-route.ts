@@ -110,8 +110,8 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
     if (prefersStrict(this.call.request)) {
       request.tellsMissingQueue = true;
       request.refusesSkips = !request.namesStart && options.isSubscriptionModeSet !== true;
-      request.isTrial = headerOf(this.call.request, trialName) !== undefined;
     }
+    if (headerOf(this.call.request, trialName) !== undefined) request.isTrial = true;
     if ((request.wait || anyOf) && this.services.waitMemory.hasTooManyConnections) {
       this.#isWaitRefused = true;
       // A pop of several queues always waits.

@@ -41,7 +41,7 @@ export function planOf(tenant: SpreadTenant, asked: AskedPop): Required<Plan> {
     watched: () => (isByLabels ? null : { queue, group }),
     waitMs: isByLabels ? Math.min(waitMs, labelsWaitMs) : waitMs,
     commitsOnDelivery,
-    needsTrial: !asked.namesStart && group !== defaultGroup && asked.isStrict,
+    needsTrial: asked.setsGroup || (!asked.namesStart && group !== defaultGroup && asked.isStrict),
   };
 }
 

@@ -59,7 +59,7 @@ export interface PopSource<Response> {
   readonly commitsOnDelivery: boolean;
   /** The pop has an ID, and its client does not say that this is the first copy. */
   readonly mayBeRepeated?: boolean;
-  /** A shard may refuse the group as new. No other shard must have registered it then. */
+  /** A shard may refuse the group as new, or refuse its filter. No other shard must have registered it then. */
   readonly needsTrial?: boolean;
   /** The client takes turns among the shards itself, and has sent the pop to this one. */
   readonly firstShard?: number;
@@ -186,7 +186,7 @@ export class RoutedPop<Response> {
     return probes.find(({ kind }) => kind === 'refused') ?? null;
   }
 
-  /** Resolves with the refusal of a shard in which the group would skip messages, or null. */
+  /** Resolves with the refusal of a shard in which the group would skip messages or cannot have its filter, or null. */
   async tryStart(shards: readonly number[]): Promise<Popped<Response> | null> {
     if (!this.#source.needsTrial) return null;
     const { home } = this.#source.tenant();

@@ -26,6 +26,7 @@ import {
   type PopDecision,
   type PopNotes,
   type PopOutcome,
+  popFilterRefusal,
   type Queue,
   queuesWith,
   type Refusal,
@@ -163,7 +164,7 @@ export class PopOperation extends Waiter implements Operation {
   #arrive(command: PopCommand): Refusal | null {
     const { context } = this.#session;
     const { isTrial, registersOn = [] } = this.#request;
-    if (isTrial) return skipRefusal(context, command);
+    if (isTrial) return skipRefusal(context, command) ?? popFilterRefusal(context, command);
     this.#noteMissingQueue(command);
     const onQueue = (queue: string): PopCommand => ({
       ...command,
