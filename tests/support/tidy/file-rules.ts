@@ -101,6 +101,8 @@ const testsOfSeveralFiles: Readonly<Record<string, string>> = {
   'packages/broker/tests/runtime/long-partition.extended.test.ts': 'what looks for a place in a long partition',
   'packages/broker/tests/runtime/stalls.extended.test.ts': 'work on very many rows',
   'packages/broker/tests/storage/backup/restarted-parts.extended.test.ts': 'groups of a spread queue across a restart',
+  'packages/broker/tests/storage/backup/repaired-parts.extended.test.ts': 'a spread queue across a repair',
+  'packages/broker/tests/storage/backup/settled-parts.extended.test.ts': 'reading queues and filters across a restore',
   'packages/broker/tests/storage/index-log.test.ts': 'the index over a real log',
   'packages/broker/tests/storage/sidecar.test.ts': 'sidecars, written and read',
 };

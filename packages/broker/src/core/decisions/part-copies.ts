@@ -41,15 +41,17 @@ function readingOf({ route }: Queue): ReadingChange {
 }
 
 function groupsOf(queue: Queue): Subscription[] {
-  return [queue, ...queue.filtered].flatMap(({ subscriptions }) => subscriptions.filter((each) => each.registered));
+  return [queue, ...queue.filtered].flatMap(({ subscriptions }) => subscriptions);
 }
 
 export function copyOfPart(queue: Queue): PartCopy {
-  const groups = groupsOf(queue).map((subscription) => {
-    // These describe the partitions of one shard.
-    const { positionDroppedUs, droppedNameHashes, ...record } = subscription.record();
-    return { record, where: subscription.queue === queue ? null : (subscription.queue.route?.record.where ?? null) };
-  });
+  const groups = groupsOf(queue)
+    .filter((each) => each.registered || isPaused(each))
+    .map((subscription) => {
+      // These describe the partitions of one shard.
+      const { positionDroppedUs, droppedNameHashes, ...record } = subscription.record();
+      return { record, where: subscription.queue === queue ? null : (subscription.queue.route?.record.where ?? null) };
+    });
   return { record: queue.record(), reading: readingOf(queue), groups };
 }
 
@@ -60,7 +62,9 @@ export function settingsOfPart(queue: Queue): string {
   const groups = groupsOf(queue)
     .filter((each) => each.queue !== queue || isPaused(each))
     .map((each) => JSON.stringify([each.group, each.queue !== queue && each.queue.where, isPaused(each)]));
-  return JSON.stringify([namespace, task, values, isPaused(queue), readingOf(queue), groups.sort()]);
+  const { from, ...reading } = readingOf(queue);
+  const sources = from?.map((source) => [source.queue, source.where]);
+  return JSON.stringify([namespace, task, values, isPaused(queue), sources, reading, groups.sort()]);
 }
 
 /** True if the queue here cannot have become the home shard's, so it is an earlier or later one with the same name. */
@@ -72,7 +76,8 @@ export function isOtherQueue(context: DecisionContext, { record, reading }: Part
     queue.spread !== spread ||
     queue.accountSeparator !== accountSeparator ||
     queue.firstShard !== (record.firstShard ?? 0) ||
-    (reading.from !== null && queue.route === null)
+    // One that still has links was a reading queue until `from` was removed.
+    (reading.from !== null && queue.route === null && queue.slotCount > 0 && queue.origins.length === 0)
   );
 }
 
@@ -81,13 +86,23 @@ export function isOtherQueue(context: DecisionContext, { record, reading }: Part
  * Any other leaves that setting as it is.
  */
 function transient(refusal: Refusal | null): Refusal | null {
-  return refusal?.code === 'retry' || refusal?.code === 'memory_pressure' ? refusal : null;
+  // Both `retry` and `conflict` mean a running backfill here.
+  return refusal !== null && ['retry', 'conflict', 'memory_pressure'].includes(refusal.code) ? refusal : null;
 }
 
 /** Creates or updates this shard's part. The sources of a reading queue must be done first. Idempotent. */
 export function adoptPart(context: DecisionContext, { record, reading, groups }: PartCopy): Refusal | null {
   const { name, options } = record;
-  const applyRoute = planRoute(context, { queue: name, options, reading }, findQueue(context, name), []);
+  const existing = findQueue(context, name);
+  // A backfill would repeat the links that a detached reader has.
+  const start = existing?.route === null && existing.slotCount > 0 ? 'now' : reading.start;
+  const command = {
+    queue: name,
+    options,
+    reading: { ...reading, ...(start && reading.from && { start }) },
+    mayHavePartitions: true,
+  };
+  const applyRoute = planRoute(context, command, existing, []);
   if (typeof applyRoute !== 'function' && transient(applyRoute)) return applyRoute;
   if (options.kind === 'history') raiseFormat(context);
   const queue = adoptRecord(context, record);
@@ -128,7 +143,9 @@ function adoptRecord(context: DecisionContext, { idsSinceUs, ...record }: QueueR
 function adoptGroup(context: DecisionContext, queue: Queue, { record, where }: PartCopy['groups'][0]): Refusal | null {
   const { group, sinceUs } = record;
   const filter = where && { queue: queue.name, group, where };
-  if (queue.forGroup(group).subscription(group)?.registered) return filter && decideReplaceFilter(context, filter);
+  const known = queue.forGroup(group).subscription(group);
+  if (known !== undefined && (known.registered || !record.registered))
+    return filter && decideReplaceFilter(context, filter);
   const consumed = filter === null ? queue : ensureFilter(context, filter, sinceUs);
   if ('ok' in consumed) return consumed;
   adoptGroups(context, consumed, [record]);

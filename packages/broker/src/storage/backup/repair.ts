@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs';
 import { copyFile, link, mkdir, open, readdir, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { createHasher } from '../../codec/mod.ts';
+import { inventoryOf } from '../../core/mod.ts';
 import type { ObjectStore } from '../../platform/ports/mod.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
 import { readMembership } from '../folder/membership.ts';
@@ -21,7 +22,7 @@ import { checkSidecar } from '../sidecars/sidecar-check.ts';
 import { sidecarCopyPath, sidecarPath } from '../sidecars/sidecar-format.ts';
 import { snapshotFolder } from '../snapshot-file.ts';
 import { fillFolder, isInside } from './backup.ts';
-import { forkHistory } from './fork-history.ts';
+import { forkHistory, markDisagreements } from './fork-history.ts';
 import { missingShards, shardLocation, shardsFolder } from './shard-folders.ts';
 import type { ShardRecords } from './stored-state.ts';
 import type { FolderFindings } from './verify.ts';
@@ -205,6 +206,9 @@ async function lackOf(location: string, first?: ShardRecords): Promise<Pick<Repa
 
 async function writeShards(plans: readonly ShardPlan[], location: string): Promise<void> {
   for (const plan of plans) await writeShard(plan, new NodeDisk(shardLocation(location, plan.report.shard)));
+  const inventories = new Map(plans.map(({ report, salvaged }) => [report.shard, inventoryOf(salvaged.state, true)]));
+  if (inventories.has(0) && (await missingShards(location)).length === 0)
+    await markDisagreements(new NodeDisk(location), inventories);
   const left = (await verifyShards(location)).flatMap(damageOf);
   if (left.length > 0) throw new RepairError(`the repaired directory fails verification: ${left.join('; ')}`);
 }

@@ -1,38 +1,8 @@
 /** A backup copies its shards in turn, so spread queues can change between two of the copies. */
 import assert from 'node:assert/strict';
-import { cp, rm } from 'node:fs/promises';
-import { join } from 'node:path';
-import { type TestContext, test } from 'node:test';
-import { missingPlacements } from '../../../src/core/mod.ts';
-import { inventoriesOf, newestCopies } from '../../../src/storage/backup/backup-set.ts';
-import { folderOf, guest, home, lanemq, type Site, serve } from './spread-site.ts';
+import { test } from 'node:test';
+import { drain, everywhere, guest, home, odd, restored, type Site, type Step } from './spread-site.ts';
 
-type Step = (site: Site) => Promise<unknown>;
-
-/** The shard `older` was copied between `first` and `second`, and the others after both. */
-async function restored(t: TestContext, older: number, first: Step, second: Step, check: Step): Promise<void> {
-  const folder = await folderOf(t);
-  const [data, early, late, target, again] = ['data', 'early', 'late', 'target', 'again'].map((name) =>
-    join(folder, name),
-  );
-  await serve(data, first);
-  await lanemq('backup', '--data', data, '--to', early);
-  const between = new Date().toISOString();
-  await serve(data, second);
-  await lanemq('backup', '--data', data, '--to', late);
-  await rm(join(late, `shards/${older}`), { recursive: true });
-  await cp(join(early, `shards/${older}`), join(late, `shards/${older}`), { recursive: true });
-  const [, end] = /complete up to (\S+Z)/.exec(await lanemq('restore', '--from', late, '--data', target)) ?? [];
-  assert.ok(end <= between, `the backup ends before ${between}, not at ${end}`);
-  await serve(target, check);
-  await lanemq('backup', '--data', target, '--to', again);
-  assert.deepEqual(missingPlacements([...(await inventoriesOf(await newestCopies([again]))).values()]), []);
-}
-
-const everywhere = (...ns: number[]) => [ns, ns, ns];
-const odd = { where: 'data.n = 1' };
-const drain = (site: Site, queue: string, query = {}) =>
-  site.drain(`pop/queue/${queue}`, { consumerGroup: 'g', subscriptionMode: 'all', ...query });
 const pushBoth = (site: Site, queue: string) => site.push(queue, 1).then(() => site.push(queue, 2));
 
 test('a shard that was copied early', async (t) => {

@@ -1,30 +1,21 @@
 /** Settling a restored spread queue must not lose messages, block the queue, or leave its parts different. */
 import assert from 'node:assert/strict';
-import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type TestContext, test } from 'node:test';
-import { folderOf, guest, home, lanemq, partitions, type Site, serve } from './spread-site.ts';
-
-type Step = (site: Site) => Promise<unknown>;
-
-/** The shard `older` was copied between `first` and `second`, and the others after both. */
-async function restored(t: TestContext, older: number, first: Step, second: Step, check: Step): Promise<void> {
-  const folder = await folderOf(t);
-  const [data, early, late, target] = ['data', 'early', 'late', 'target'].map((name) => join(folder, name));
-  await serve(data, first);
-  await lanemq('backup', '--data', data, '--to', early);
-  await serve(data, second);
-  await lanemq('backup', '--data', data, '--to', late);
-  await rm(join(late, `shards/${older}`), { recursive: true });
-  await cp(join(early, `shards/${older}`), join(late, `shards/${older}`), { recursive: true });
-  await lanemq('restore', '--from', late, '--data', target);
-  await serve(target, check);
-}
-
-const everywhere = (...ns: number[]) => [ns, ns, ns];
-const odd = { where: 'data.n = 1' };
-const drain = (site: Site, queue: string, query = {}) =>
-  site.drain(`pop/queue/${queue}`, { consumerGroup: 'g', subscriptionMode: 'all', ...query });
+import { test } from 'node:test';
+import {
+  drain,
+  everywhere,
+  folderOf,
+  guest,
+  home,
+  lanemq,
+  odd,
+  partitions,
+  restored,
+  type Site,
+  type Step,
+  serve,
+} from './spread-site.ts';
 
 /** A quota holds up the backfill of `reader`, in the guest shard only. */
 async function holdBackfill(site: Site): Promise<void> {

@@ -1,7 +1,7 @@
 /** A broker with three shards, and a tenant whose home is the last one. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { cp, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
@@ -9,6 +9,8 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { shardOfPartition } from '@lanemq/protocol';
 import { startBroker } from '../../../src/app/mod.ts';
+import { missingPlacements } from '../../../src/core/mod.ts';
+import { inventoriesOf, newestCopies } from '../../../src/storage/backup/backup-set.ts';
 
 const main = fileURLToPath(new URL('../../../src/cli/main.js', import.meta.url));
 export const lanemq = async (...args: string[]) =>
@@ -77,3 +79,30 @@ export async function folderOf(t: TestContext): Promise<string> {
   t.after(() => rm(folder, { recursive: true }));
   return folder;
 }
+
+export type Step = (site: Site) => Promise<unknown>;
+
+/** The shard `older` was copied between `first` and `second`, and the others after both. */
+export async function restored(t: TestContext, older: number, first: Step, second: Step, check: Step): Promise<void> {
+  const folder = await folderOf(t);
+  const [data, early, late, target, again] = ['data', 'early', 'late', 'target', 'again'].map((name) =>
+    join(folder, name),
+  );
+  await serve(data, first);
+  await lanemq('backup', '--data', data, '--to', early);
+  const between = new Date().toISOString();
+  await serve(data, second);
+  await lanemq('backup', '--data', data, '--to', late);
+  await rm(join(late, `shards/${older}`), { recursive: true });
+  await cp(join(early, `shards/${older}`), join(late, `shards/${older}`), { recursive: true });
+  const [, end] = /complete up to (\S+Z)/.exec(await lanemq('restore', '--from', late, '--data', target)) ?? [];
+  assert.ok(end <= between, `the backup ends before ${between}, not at ${end}`);
+  await serve(target, check);
+  await lanemq('backup', '--data', target, '--to', again);
+  assert.deepEqual(missingPlacements([...(await inventoriesOf(await newestCopies([again]))).values()]), []);
+}
+
+export const everywhere = (...ns: number[]) => [ns, ns, ns];
+export const odd = { where: 'data.n = 1' };
+export const drain = (site: Site, queue: string, query = {}) =>
+  site.drain(`pop/queue/${queue}`, { consumerGroup: 'g', subscriptionMode: 'all', ...query });
