@@ -441,7 +441,8 @@ export class ClusterMember {
 
   /** The copy has entries that were written while it was made. Until the shared log is read that far, the two differ. */
   async #copy(url: string, member: string): Promise<Membership> {
-    const { clock, shared } = this.#parts;
+    const { clock, folder, shared } = this.#parts;
+    await folder.forget();
     const copied = await this.#parts.copyFolder(url, member);
     this.#hasDiverged = false;
     const { last } = await shared.ends().catch(() => ({ last: this.#opened.place }));

@@ -82,19 +82,21 @@ export class KeptFolder {
     const genesis = (await prepare?.()) ?? null;
     const store = await openDataFolder(genesis === null ? parts : { ...parts, genesis });
     this.#store = store;
-    if (mark === null) await this.#watermark.start();
+    if (this.#mark === null) await this.#watermark.start();
     return store;
   }
 
-  /**
-   * Lets `erase` empty the folder, and releases it. The next `open` accepts whatever it finds there. The store must be closed or
-   * abandoned.
-   */
-  async discard(erase: () => Promise<void>): Promise<void> {
+  /** Precedes a replacement of the folder's content: `open` then accepts whatever it finds. The store must be closed or abandoned. */
+  async forget(): Promise<void> {
     await this.#watermark.stop();
     this.#store = null;
     this.#mark = null;
     this.#tail = 0;
+  }
+
+  /** Forgets the folder, lets `erase` empty it, and releases it. */
+  async discard(erase: () => Promise<void>): Promise<void> {
+    await this.forget();
     this.#lock ??= await this.#parts.disk.lock();
     await erase();
     await this.#release();
