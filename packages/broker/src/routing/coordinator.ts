@@ -134,8 +134,13 @@ export class Coordinator {
   }
 
   async #recover(tenant: TenantPlace): Promise<void> {
-    const result = await this.#exclusive(tenant, (current) => this.#settle(current, null));
-    if (isRefused(result) && result !== tenantGone && result.code !== 'stopping') void this.#recoverLater(tenant);
+    const found = await this.#exclusive(tenant, async (current) => current);
+    const results = [found];
+    // A queue that cannot be settled yet must not hold up the others.
+    for (const { queue, state } of isRefused(found) ? [] : found.queues)
+      if (state === 'changing') results.push(await this.#exclusive(tenant, (current) => this.#settle(current, queue)));
+    if (results.some((each) => isRefused(each) && each !== tenantGone && each.code !== 'stopping'))
+      void this.#recoverLater(tenant);
   }
 
   async #recoverLater(tenant: TenantPlace): Promise<void> {
@@ -258,37 +263,30 @@ export class Coordinator {
     }
   }
 
-  /** @param only the queue to settle; null = all */
-  async #settle(found: TenantPlacements, only: string | null): Promise<TenantPlacements> {
+  async #settle(found: TenantPlacements, queue: string): Promise<TenantPlacements> {
     const { router } = this.#host;
-    let current = found;
-    for (const queue of only === null ? found.queues.map((each) => each.queue) : [only]) {
-      const placement = current.queues.find((each) => each.queue === queue);
-      if (placement?.state !== 'changing') continue;
-      const { width } = placement;
-      current = await this.#place(current, placement);
-      orThrow(await this.#fence(current, placement));
-      const { shards, separator, copy } = orThrow(
-        await router.call(current.home, 'spreadOf', queue, contextOf(current)),
-      );
-      const uneven = placement.isUneven ? copy : undefined;
-      for (const source of uneven?.reading.from ?? []) current = await this.#settle(current, source.queue);
-      const context = contextOf(current);
-      const kept = guestsOf(current, shards);
-      if (uneven !== undefined) await this.#copyPart(uneven, kept, context);
-      // After a restore, shard 0 may have a part of an earlier queue with this name.
-      const orphans = guestsOf({ home: current.home }, (current.firstShard ?? 0) + width).filter(
-        (shard) => !kept.includes(shard),
-      );
-      (await Promise.all(orphans.map((shard) => router.call(shard, 'deleteQueue', queue, context)))).forEach(orThrow);
-      // Late copies of earlier requests now go to other shards than those that have applied them.
-      for (const guest of guestsOf(current, width)) {
-        if (shards > 0) await this.#copyRequests(current.home, guest, context);
-        else await this.#copyRequests(guest, current.home, context);
-      }
-      current = await this.#place(current, settled(queue, shards, separator));
+    const placement = found.queues.find((each) => each.queue === queue);
+    if (placement?.state !== 'changing') return found;
+    const { width } = placement;
+    let current = await this.#place(found, placement);
+    orThrow(await this.#fence(current, placement));
+    const { shards, separator, copy } = orThrow(await router.call(current.home, 'spreadOf', queue, contextOf(current)));
+    const uneven = placement.isUneven ? copy : undefined;
+    for (const source of uneven?.reading.from ?? []) current = await this.#settle(current, source.queue);
+    const context = contextOf(current);
+    const kept = guestsOf(current, shards);
+    if (uneven !== undefined) await this.#copyPart(uneven, kept, context);
+    // After a restore, shard 0 may have a part of an earlier queue with this name.
+    const orphans = guestsOf({ home: current.home }, (current.firstShard ?? 0) + width).filter(
+      (shard) => !kept.includes(shard),
+    );
+    (await Promise.all(orphans.map((shard) => router.call(shard, 'deleteQueue', queue, context)))).forEach(orThrow);
+    // Late copies of earlier requests now go to other shards than those that have applied them.
+    for (const guest of guestsOf(current, width)) {
+      if (shards > 0) await this.#copyRequests(current.home, guest, context);
+      else await this.#copyRequests(guest, current.home, context);
     }
-    return current;
+    return this.#place(current, settled(queue, shards, separator));
   }
 
   /** After a restore or a repair, a shard may lack the part, or have an outdated one. */

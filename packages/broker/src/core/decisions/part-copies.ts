@@ -17,6 +17,8 @@ import { decidePauseGroup, decidePauseQueue, type PauseChange } from './pause.ts
 /** What the parts of a spread queue have in common. The numbers in its records are those of the home shard. */
 export interface PartCopy {
   readonly record: QueueRecord;
+  /** `record.createdAtUs`, under a name that is converted to the stamps of the shard that receives it. */
+  readonly existsSinceUs: number;
   readonly reading: ReadingChange;
   readonly groups: readonly { readonly record: SubscriptionRecord; readonly where: Conditions }[];
 }
@@ -52,7 +54,7 @@ export function copyOfPart(queue: Queue): PartCopy {
       const { positionDroppedUs, droppedNameHashes, ...record } = subscription.record();
       return { record, where: subscription.queue === queue ? null : (subscription.queue.route?.record.where ?? null) };
     });
-  return { record: queue.record(), reading: readingOf(queue), groups };
+  return { record: queue.record(), existsSinceUs: queue.createdAtUs, reading: readingOf(queue), groups };
 }
 
 /** Equal in parts that agree. It leaves out groups without a filter or a pause, which their next pop registers in every shard. */
@@ -68,16 +70,17 @@ export function settingsOfPart(queue: Queue): string {
 }
 
 /** True if the queue here cannot have become the home shard's, so it is an earlier or later one with the same name. */
-export function isOtherQueue(context: DecisionContext, { record, reading }: PartCopy): boolean {
+export function isOtherQueue(context: DecisionContext, { record, existsSinceUs, reading }: PartCopy): boolean {
   const queue = findQueue(context, record.name);
   const { spread, accountSeparator = '' } = record.options;
   if (queue === undefined) return false;
+  // It got links after the home shard's part was created, so it was the same reading queue until `from` was removed.
+  const isDetached = queue.origins.length > 0 && queue.lastWriteUs >= existsSinceUs;
   return (
     queue.spread !== spread ||
     queue.accountSeparator !== accountSeparator ||
     queue.firstShard !== (record.firstShard ?? 0) ||
-    // One that still has links was a reading queue until `from` was removed.
-    (reading.from !== null && queue.route === null && queue.slotCount > 0 && queue.origins.length === 0)
+    (reading.from !== null && queue.route === null && queue.slotCount > 0 && !isDetached)
   );
 }
 

@@ -135,6 +135,7 @@ export const adopt: Operation<Input<'adopt'>, Output<'adopt'>> = {
       if (isOtherQueue(session.context, copy)) return { isOtherQueue: true };
       const refusal = adoptPart(session.context, copy);
       session.backfills.start();
+      if (refusal !== null) session.backfills.waiveQuotas(session.context.tenant);
       return refusal ?? {};
     }, reply),
 };

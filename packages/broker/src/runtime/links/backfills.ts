@@ -21,6 +21,10 @@ const diskFull: Refusal = { ok: false, code: 'storage_full', message: 'the disk 
 /** The longest time for which a request waits for a backfill. */
 export const backfillWaitMs = 10_000;
 
+function isQuota(stop: Refusal | NeedsLoad | null): boolean {
+  return stop?.ok === false && (stop.code === 'quota_exceeded' || stop.code === 'storage_quota_exceeded');
+}
+
 /** One attempt at a backfill, from its logged progress. */
 class Attempt {
   readonly scan: SourceScan;
@@ -67,16 +71,17 @@ class Attempt {
   }
 
   /** Writes the links of what was read, and of what was pushed since. */
-  decide(): Refusal | NeedsLoad | null {
+  decide(ignoresQuotas: boolean): Refusal | NeedsLoad | null {
     const { context, host, state, access, turns } = this.#session;
     const { backfill, number, tenant } = this.#queue;
     if (backfill === null) return null;
     let stop: Refusal | NeedsLoad | null = host.isDiskFull() ? diskFull : storageRefusal(state.tenants, tenant);
+    if (ignoresQuotas && isQuota(stop)) stop = state.tenants.memory.exhausted;
     const isAtEnd = this.#advance(2 * sliceWork);
     let { nextUs, read } = backfill;
     while (stop === null && this.#batches.length > 0) {
       const [batch] = this.#batches;
-      stop = this.#link(batch);
+      stop = this.#link(batch, ignoresQuotas);
       if (stop !== null) break;
       this.#batches.shift();
       access.end();
@@ -90,7 +95,7 @@ class Attempt {
     return stop;
   }
 
-  #link({ stampUs, runs, messages }: Batch): Refusal | NeedsLoad | null {
+  #link({ stampUs, runs, messages }: Batch, ignoresQuotas: boolean): Refusal | NeedsLoad | null {
     const { state, nowUs } = this.#session.context;
     const due = Float64Array.from(messages, ({ originPid, originOffset }) => {
       const row = state.due.size === 0 ? -1 : state.due.find(originPid, originOffset);
@@ -101,8 +106,9 @@ class Attempt {
     const plan = new LinkPlan(this.#session, { ...linkItems(this.#session, messages), due }, stampUs);
     const readers = [this.#queue, ...downstreamOf([{ queue: this.#queue }])];
     const stop = plan.plan(live, readers, { bytes: 0, partitions: 0, positions: 0, delayed: 0 });
-    if (stop === null) plan.emit();
-    return stop;
+    if (stop !== null && !(ignoresQuotas && isQuota(stop))) return stop;
+    plan.emit();
+    return null;
   }
 }
 
@@ -111,6 +117,7 @@ interface Job {
   readonly waiters: Set<() => void>;
   attempt: Attempt | null;
   error: string | undefined;
+  ignoresQuotas?: boolean;
 }
 
 export class Backfills {
@@ -145,7 +152,7 @@ export class Backfills {
         ({ route } = queue);
         const { attempt } = job;
         await attempt.read(upkeep);
-        await this.#decide(queue, () => (route === queue.route ? attempt.decide() : null));
+        await this.#decide(queue, () => (route === queue.route ? attempt.decide(job.ignoresQuotas === true) : null));
         job.error = undefined;
       } catch (error) {
         const { message } = error as Error;
@@ -171,6 +178,11 @@ export class Backfills {
   /** Called for each block that is appended to a queue with readers. */
   appended({ readers }: Queue, pid: number, offset: number): void {
     if (this.#jobs.size > 0) for (const reader of readers) this.#jobs.get(reader)?.attempt?.scan.add(pid, offset);
+  }
+
+  /** Lets the tenant's running backfills finish, because a queue is unavailable until they have. */
+  waiveQuotas(tenant: number): void {
+    for (const [queue, job] of this.#jobs) if (queue.tenant === tenant) job.ignoresQuotas = true;
   }
 
   errorOf(queue: Queue): string | undefined {
