@@ -304,11 +304,15 @@ class World {
 
   #onAccount(action: string, account: string): Promise<void> {
     const path = `resources/queues/jobs/accounts/${encodeURIComponent(account)}`;
-    if (action !== 'erase') return this.#request('POST', `${path}/${action}`);
-    return this.#request('DELETE', path).catch((error) => {
+    const sent = action === 'erase' ? this.#request('DELETE', path) : this.#request('POST', `${path}/${action}`);
+    return sent.catch((error) => {
+      // Before its first job or worker, the queue is no task queue, and takes only escaped names.
+      if (this.#sample().length === 0 && error.message.includes('contains the separator'))
+        return this.#onAccount(action, account.replaceAll(':', '%3A'));
       // Until a customer has a job, the broker may not know which account its name means. It then gives the spelling to use.
       const spelling = /could mean two accounts.* write (\S+);/.exec(error.message)?.[1];
-      if (!spelling || this.#sample().some((job) => job.account === account && !job.isErased)) throw error;
+      if (action !== 'erase' || !spelling || this.#sample().some((job) => job.account === account && !job.isErased))
+        throw error;
       return this.#onAccount(action, spelling);
     });
   }
