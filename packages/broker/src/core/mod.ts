@@ -153,6 +153,7 @@ export {
   decidePausePartition,
   decidePauseQueue,
   type PauseChange,
+  withoutTerms,
 } from './decisions/pause.ts';
 export {
   inventoryOf,

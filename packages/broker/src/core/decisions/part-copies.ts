@@ -12,7 +12,7 @@ import { adoptGroups } from './configure.ts';
 import { type DecisionContext, findQueue } from './decision.ts';
 import { decideDeleteGroup } from './groups.ts';
 import type { Refusal } from './outcomes.ts';
-import { decidePauseGroup, decidePauseQueue, type PauseChange } from './pause.ts';
+import { decidePauseGroup, decidePauseQueue, type PauseChange, withoutTerms } from './pause.ts';
 
 /** What the parts of a spread queue have in common. The numbers in its records are those of the home shard. */
 export interface PartCopy {
@@ -28,7 +28,7 @@ function isPaused({ pausedAtUs = 0 }: { readonly pausedAtUs?: number }): boolean
 }
 
 function pauseOf(record: Pick<QueueRecord, 'pausedAtUs' | 'pauseTerms'>): PauseChange {
-  return isPaused(record) ? (record.pauseTerms ?? { untilTimeUs: 0, by: '', reason: '' }) : null;
+  return isPaused(record) ? (record.pauseTerms ?? withoutTerms) : null;
 }
 
 function readingOf({ route }: Queue): ReadingChange {
@@ -85,8 +85,8 @@ export function isOtherQueue(context: DecisionContext, { record, existsSinceUs, 
 }
 
 /**
- * The queue serves nobody until this succeeds. So quotas do not apply, and only a refusal that passes by itself is returned.
- * Any other leaves that setting as it is.
+ * The queue is unavailable until it is settled, so only a transient refusal is returned for a retry. Any other, such as that of a
+ * quota, leaves the setting as it is.
  */
 function transient(refusal: Refusal | null): Refusal | null {
   // Both `retry` and `conflict` mean a running backfill here.

@@ -14,6 +14,9 @@ import { sharedBoundFault } from './shared-bounds.ts';
 /** The terms of the new pause; null = the pause ends. */
 export type PauseChange = PauseTerms | null;
 
+/** A pause without an end, an author or a reason. */
+export const withoutTerms: PauseTerms = { untilTimeUs: 0, by: '', reason: '' };
+
 const endOf = (terms: PauseTerms | null): number => terms?.untilTimeUs || Number.POSITIVE_INFINITY;
 
 /** The `by` of a pause that a handler has asked for. */

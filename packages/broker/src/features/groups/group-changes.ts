@@ -22,7 +22,6 @@ import {
   markDeletedFilter,
   type NeedsLoad,
   needsLoad,
-  type PauseTerms,
   type PortableGroup,
   positionOf,
   Queue,
@@ -30,6 +29,7 @@ import {
   registerBySeek,
   streamGroupRefusal,
   tooManyRefusal,
+  withoutTerms,
 } from '../../core/mod.ts';
 import type { GroupOnQueue, Reply, SeekOutcome, SeekRequest } from '../../engine/mod.ts';
 import { groupNameRefusal, slotOfName } from '../../runtime/changes/names.ts';
@@ -342,8 +342,6 @@ export class StartFromOperation extends QueueWalk<{ readonly changed: number }> 
     return { changed: this.#count };
   }
 }
-
-const withoutTerms: PauseTerms = { untilTimeUs: 0, by: '', reason: '' };
 
 export function decidePause(session: Session, request: PauseRequest): PauseOutcome | Refusal {
   const { context } = session;

@@ -25,7 +25,7 @@ export function mayHaveApplied(answer: ShardAnswer): boolean {
   return answer.status >= 500 && Buffer.concat(answer.body).includes('"outcome_unknown"');
 }
 
-/** True if the shard is well, but cannot do this yet. */
+/** True if the shard is healthy, but cannot do this yet. */
 export function isPostponed(answer: ShardAnswer): boolean {
   const hasCode = (code: string): boolean =>
     'code' in answer

@@ -1,7 +1,7 @@
 /** Settling a restored spread queue must not lose messages, block the queue, or leave its parts different. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import {
   drain,
   everywhere,
@@ -35,6 +35,17 @@ async function afterBackfill<Result>(request: () => Promise<Result>): Promise<Re
       await new Promise((resolve) => setTimeout(resolve, 50));
     }
   }
+}
+
+/** The queue `reader` can be popped both in the stopped broker's directory and in its restored backup. */
+async function assertServesAfterRestore(t: TestContext, prepare: Step): Promise<void> {
+  const folder = await folderOf(t);
+  const [data, backup, target] = ['data', 'backup', 'target'].map((name) => join(folder, name));
+  await serve(data, prepare);
+  await lanemq('backup', '--data', data, '--to', backup);
+  await lanemq('restore', '--from', backup, '--data', target);
+  await serve(data, (site) => drain(site, 'reader'));
+  await serve(target, (site) => drain(site, 'reader'));
 }
 
 test('a reading queue that was detached after the copy of its home shard keeps its messages', async (t) => {
@@ -89,16 +100,10 @@ test('a filter that a backfill refuses does not stay in the other shards', async
 });
 
 test('the backup of a stopped broker whose backfill waits for a quota serves as the original does', async (t) => {
-  const folder = await folderOf(t);
-  const [data, backup, target] = ['data', 'backup', 'target'].map((name) => join(folder, name));
-  await serve(data, async (site) => {
+  await assertServesAfterRestore(t, async (site) => {
     await holdBackfill(site);
     await assert.rejects(drain(site, 'reader', { consumerGroup: 'odd', ...odd }), /still being backfilled/);
   });
-  await lanemq('backup', '--data', data, '--to', backup);
-  await lanemq('restore', '--from', backup, '--data', target);
-  await serve(data, (site) => drain(site, 'reader'));
-  await serve(target, (site) => drain(site, 'reader'));
 });
 
 test('a shard that was copied early gets the pause of a group that pops single partitions', async (t) => {
@@ -134,9 +139,7 @@ test('a reading queue that replaced a detached one is backfilled in a shard that
 });
 
 test('the backup of a stopped broker serves as the original does after a backfill has refused a change', async (t) => {
-  const folder = await folderOf(t);
-  const [data, backup, target] = ['data', 'backup', 'target'].map((name) => join(folder, name));
-  await serve(data, async (site) => {
+  await assertServesAfterRestore(t, async (site) => {
     await site.spread('source');
     await site.spread('added');
     await site.push('source', 1, [partitions[guest]]);
@@ -145,10 +148,6 @@ test('the backup of a stopped broker serves as the original does after a backfil
     await site.spread('reader', { from: ['source'], start: 'all' });
     await assert.rejects(site.spread('reader', { from: ['source', 'added'], start: 'all' }), /still being backfilled/);
   });
-  await lanemq('backup', '--data', data, '--to', backup);
-  await lanemq('restore', '--from', backup, '--data', target);
-  await serve(data, (site) => drain(site, 'reader'));
-  await serve(target, (site) => drain(site, 'reader'));
 });
 
 test('a backfill that waits for a quota does not block the other queues of a restore', async (t) => {
